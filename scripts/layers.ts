@@ -111,7 +111,7 @@ export const entryPoints: Layer = {
   folder: 'src/',
   isPure: false,
   mayImport: layers.map(({ name }) => name),
-  packages: [...schema, 'amaro', 'commander'],
+  packages: [...schema, 'commander'],
 }
 
 /** What runs in a browser. It may take types from the entry points; its bundler refuses code that needs Node. */

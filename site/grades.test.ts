@@ -57,14 +57,14 @@ const cases = exercises.flatMap((exercise): Case[] => {
     'throw new Error("no")',
   ]
   const unusual = `import { Claim } from 'cardumen/lab'
-    enum Unused { one }
     interface Shared {}\nexport { Shared }
-    class Holder { constructor(private held = <Claim[]>[]) {} }`
+    class Holder { private held = [] as Claim[] }`
   return [
     right,
     wrong,
     ...steps.map((title) => ({ ...wrong, title, text: machine(title) })),
     { ...right, title: 'unusual TypeScript', text: `${unusual}\n${right.text}` },
+    { ...wrong, title: 'an enum', text: `\nenum Kind { one }\n${right.text}` },
     { ...wrong, title: 'a syntax error', text: machine('('), hasOwnWords: true },
   ]
 })

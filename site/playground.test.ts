@@ -13,6 +13,7 @@ import { root } from '../scripts/tools.ts'
 import { exerciseOfFile, exercises } from '../src/lab/course/exercises.ts'
 import { gradeOf } from '../src/lab/course/grade.ts'
 import { judgeSchedule } from '../src/lab/course/judge-schedule.ts'
+import { stripTypes } from '../src/lab/node/solution-file.ts'
 import { modelOf } from '../src/lab/protocol/algorithm-model.ts'
 import { variantOf } from '../src/lab/protocol/variant.ts'
 import { algorithms } from '../src/lab/subjects.ts'
@@ -22,6 +23,7 @@ import { labExports, sourceOf } from './build-playground.ts'
 import { sheetOf } from './exercise-pages.ts'
 import { answer } from './playground/answer.ts'
 import { editedAlgorithm } from './playground/edited-algorithm.ts'
+import { withTypesErased } from './playground/erasable-syntax.ts'
 import { PlayedRun } from './playground/played-run.ts'
 import { search } from './playground/search.ts'
 import { serve } from './serve.ts'
@@ -217,6 +219,39 @@ test('the search finds the claim that each change of a lesson breaks', async () 
     const played = new PlayedRun(variant, modelOf(variant).members.length)
     search(played, false, Infinity)
     assert.equal(played.view().violation?.split(':')[0], claim, name)
+  }
+})
+
+test('the browser refuses the same TypeScript as the command, at the same line', () => {
+  const refused = [
+    'enum A { b }',
+    'export const enum A { b }',
+    'namespace A { export const b = 1 }',
+    'export namespace A.B { interface C {} function d() {} }',
+    'module A {}',
+    'class A { constructor(private b = 1) {} }',
+    'class A { constructor(a: 1, readonly b: 2) {} }',
+    'import a = require("b")',
+    'export = 1',
+    'const a = <string[]>[]',
+    'a(<B>(c))',
+  ]
+  const accepted = [
+    'declare enum A { b }',
+    'namespace A { export type B = { c: 1 } }\nconst d = 1',
+    'declare namespace A { const b: 1 }',
+    'import type a = require("b")',
+    'const a = <T>(b: T): T => b, c = { enum: 1, export: 2, *d<T>() {} }, e = function* <T>() {}',
+    'const a = async <T,>(b: readonly T[], readonly: 1) => c<T>(readonly as 1) < d',
+    'a.of<B>(c).return<D>(e)',
+    'class A<T> { private b = new Map<T, T>(); readonly c?: <U>(d: U) => U; e<U>() {} }',
+  ]
+  const sources = sourceFiles(root, ['src/lab', 'test/course/solutions'], ['.ts']).map(({ text }) => text)
+  const inBrowser = (code: string): string => withTypesErased(code, { transforms: ['typescript'] })
+  for (const strip of [stripTypes, inBrowser]) {
+    for (const code of refused)
+      assert.throws(() => strip(`let z\n${code}`), { message: /^Node cannot run this/, loc: { line: 2 } }, code)
+    for (const code of [...accepted, ...sources]) assert.doesNotThrow(() => strip(code), code.slice(0, 200))
   }
 })
 

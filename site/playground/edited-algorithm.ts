@@ -1,8 +1,8 @@
 /** Runs a student's version of an algorithm's file. In a browser, only the Worker of the sandbox may call this. */
-import { transform } from 'sucrase'
 import { headlineOf, isError } from '../../src/base/thrown.ts'
 import type { AnyAlgorithm } from '../../src/lab/protocol/algorithm.ts'
 import { checkAlgorithm } from '../../src/lab/protocol/check-algorithm.ts'
+import { withTypesErased } from './erasable-syntax.ts'
 
 export interface Original {
   readonly algorithm: AnyAlgorithm
@@ -31,7 +31,7 @@ export function editedAlgorithm({ algorithm, imports }: Original, code: string):
 }
 
 function exportsOf(code: string, imports: Original['imports']): Exports {
-  const script = transform(code, { transforms: ['typescript', 'imports'], disableESTransforms: true }).code
+  const script = withTypesErased(code, { transforms: ['typescript', 'imports'], disableESTransforms: true })
   const exports: Exports = {}
   const load = (name: string): object | undefined => {
     if (Object.hasOwn(imports, name)) return imports[name]

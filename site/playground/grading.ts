@@ -1,6 +1,5 @@
 /** Runs the judge of `cardumen grade`, and turns the runs that it saves into runs of the playground. */
 import { checkText } from '../../src/lab/course/check-words.ts'
-import { transform } from 'sucrase'
 import type { Exercise, Language } from '../../src/lab/course/exercise.ts'
 import { exercises } from '../../src/lab/course/exercises.ts'
 import { type Grade, gradeOf, pointsOf, type Verdict } from '../../src/lab/course/grade.ts'
@@ -14,6 +13,7 @@ import { labModelPrefix, type Settings } from '../../src/lab/saved-schedule.ts'
 import type { Choice } from '../../src/simulator/explorer/exploration.ts'
 import { decodeTrace } from '../../src/simulator/traces/saved-trace.ts'
 import { viewOf } from './answer.ts'
+import { withTypesErased } from './erasable-syntax.ts'
 import type { Counterexample, Report } from './grader-messages.ts'
 import type { Request, Run, View } from './messages.ts'
 import { moveOf } from './moves.ts'
@@ -113,5 +113,5 @@ function exerciseNamed(name: string): Exercise {
 }
 
 function stripTypes(text: string): string {
-  return transform(text, { transforms: ['typescript'], disableESTransforms: true, keepUnusedImports: true }).code
+  return withTypesErased(text, { transforms: ['typescript'], disableESTransforms: true, keepUnusedImports: true })
 }

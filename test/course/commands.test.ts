@@ -85,9 +85,10 @@ describe('a student', () => {
     )
   })
 
-  it('may use an enum, which Node itself cannot compile', slow, () => {
-    handIn('enum/write-store.ts', `enum Kind { Read }\nthrow new Error('compiled ' + Kind[0])`)
-    assert.match(cardumen(['grade', 'enum/write-store.ts']).text, /line 2: compiled Read/)
+  it('is told what to write instead of an enum, by the grader and by the lab', slow, () => {
+    handIn('enum/write-store.ts', '\nenum Kind { Read }')
+    assert.match(cardumen(['grade', 'enum/write-store.ts']).text, /line 2: Node cannot run this TypeScript/)
+    assert.match(cardumen(['lab', 'enum/write-store.ts']).text, /Write an object instead of an enum/)
   })
 
   it('reads in Spanish which claim broke, with a replay that is named after it', slow, () => {

@@ -100,7 +100,7 @@ it('the explorer stops a machine that persists in a loop', async () => {
 
 it('counting steps does not change what a module means', () => {
   const text = `import { Solution } from 'cardumen/lab'
-    enum Kind { A = 2 }
+    const Kind = { A: 2 } as const
     const pair = (a = 1, { b = 2 } = {}) => ({ a, b }), seen = []
     outer: for (const n of [1, 2]) for (;;) { seen.push(n); continue outer }
     do seen.push(/while (x)/.source); while (false)
@@ -116,10 +116,11 @@ it('counting steps does not change what a module means', () => {
   assert.deepEqual(state, [{ a: 1, b: 2 }, [1, 2, 'while (x)'], 1, 'undefined', 2])
 })
 
-it('an error has its own line in a file with an enum', () => {
-  for (const before of ['', 'type A = {\n\n\n\n\n}', 'const a = { b: [1, 2], c: `\n` } // d']) {
-    const text = `// a\nenum Kind { A, B }\n${before}\nmissing()`
-    assert.throws(() => new StudentModule(text, stripTypes), new RegExp(`line ${text.split('\n').length}: Ref`))
+it('TypeScript that cannot be erased is refused with its line, in both languages', async () => {
+  for (const code of ['enum A { b }', 'namespace A { export const b = 1 }', 'class A { constructor(private b) {} }']) {
+    const { text } = await firstFlaw(`// a\n${code}\n${machine('')}`)
+    assert.match(text, /^The file cannot be loaded, at line 2: Node cannot run this TypeScript\. Write an object/)
+    assert.match(verdictInSpanish(text), /^No se puede cargar el archivo, en la línea 2: Node no puede ejecutar este/)
   }
 })
 

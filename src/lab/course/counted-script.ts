@@ -3,7 +3,7 @@
  *
  * Each call and each turn of a loop reports to a probe, so a count stops an endless loop, at the same place on any computer.
  */
-import { type AnyNode, type Identifier, type Literal, parse, type Token } from 'acorn'
+import { type AnyNode, type Identifier, type Literal, parse } from 'acorn'
 
 /** What the rewritten code calls, under the name `probeName`. */
 export interface Probe {
@@ -26,6 +26,10 @@ export interface CountedScript {
 export function importRefused(from: string): string {
   return `the file imports "${from}", but a solution may only have "import type"`
 }
+
+/** The command and the browser strip types with different tools. Both refuse what Node refuses, in these words. */
+export const erasureRefused =
+  'Node cannot run this TypeScript. Write an object instead of an enum or a namespace, a field instead of a parameter property, and "x as T" instead of "<T>x".'
 
 /** @throws an error with `loc.line`. */
 export function countedScript(source: string): CountedScript {
@@ -120,29 +124,10 @@ export function withoutUnusedImports(source: string): string {
 export function withTypeExportsMarked(source: string): string {
   const declared = (pattern: RegExp): Set<string> => new Set(source.match(pattern))
   const types = declared(/(?<=\b(?:type|interface) )\w+/g)
-  const values = declared(/(?<=\b(?:const|let|var|function|class|enum) )\w+/g)
+  const values = declared(/(?<=\b(?:const|let|var|function|class) )\w+/g)
   const marked = (whole: string, before: string, name: string): string =>
     types.has(name) && !values.has(name) ? `${before}type ${name}` : whole
   return source.replace(/^export *\{[^{}]*/gm, (list) => list.replace(/([{,]\s*)(\w+)/g, marked))
-}
-
-/** Lines count from 0. The code must have all its semicolons, as generated code does, because lines may be joined. */
-export function withLinesMoved(code: string, lineFor: (line: number, column: number) => number): string {
-  const tokens: Token[] = []
-  parse(code, { ecmaVersion: 'latest', sourceType: 'module', locations: true, onToken: tokens })
-  let [text, at, line] = ['', 0, 0]
-  for (const { start, end, loc } of tokens) {
-    let gap = code.slice(at, start)
-    if (loc && (at === 0 || gap.includes('\n'))) {
-      const wanted = lineFor(loc.start.line - 1, loc.start.column)
-      gap = wanted > line ? '\n'.repeat(wanted - line) : ' '
-    }
-    const piece = gap + code.slice(start, end)
-    text += piece
-    line += piece.split('\n').length - 1
-    at = end
-  }
-  return text
 }
 
 function childrenOf(node: AnyNode): AnyNode[] {

@@ -1,12 +1,12 @@
 /** Reads a student's file, and lets Node import it for `cardumen lab` and for replays. */
 import { existsSync, realpathSync } from 'node:fs'
-import * as nodeModule from 'node:module'
+import { registerHooks, stripTypeScriptTypes } from 'node:module'
 import { resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
-import { attempt } from '../../base/thrown.ts'
+import { attempt, messageOf } from '../../base/thrown.ts'
 import { PieceDecoder, readBytesSync } from '../../os/text-decoding.ts'
-import { withLinesMoved, withoutUnusedImports, withTypeExportsMarked } from '../course/counted-script.ts'
+import { erasureRefused, withoutUnusedImports, withTypeExportsMarked } from '../course/counted-script.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
 import { cleaned } from '../course/judge-exercise.ts'
 
@@ -23,17 +23,24 @@ export function solutionText(bytes: Buffer): string | undefined {
 export function loadSolutionAsModule(file: string): void {
   if (exerciseOfFile(resolve(file)) === undefined || !existsSync(file)) return
   const [own, format] = [pathToFileURL(realpathSync(file)).href, file.endsWith('ts') ? 'module-typescript' : 'module']
-  // If this fails, Node's own loader reports why.
-  const source = attempt(() => {
-    const text = solutionText(readBytesSync(file, solutionBytesMax))
-    return text && withoutUnusedImports(stripTypes(withTypeExportsMarked(cleaned(text))))
-  })
-  nodeModule.registerHooks({
+  registerHooks({
     load(url, context, next) {
       if (url !== own) return next(url, context)
+      const source = sourceOf(file)
       return source === undefined ? next(url, { ...context, format }) : { format: 'module', source, shortCircuit: true }
     },
   })
+}
+
+/** Undefined if the file has a fault that Node's own loader reports well. */
+function sourceOf(file: string): string | undefined {
+  try {
+    const text = solutionText(readBytesSync(file, solutionBytesMax))
+    return text && withoutUnusedImports(stripTypes(withTypeExportsMarked(cleaned(text))))
+  } catch (error) {
+    if (messageOf(error) === erasureRefused) throw error
+    return undefined
+  }
 }
 
 /** Node warns that its function is experimental, which a student cannot act on. */
@@ -41,20 +48,17 @@ export function stripTypes(text: string): string {
   const emitWarning: unknown = Reflect.get(process, 'emitWarning')
   process.emitWarning = () => undefined
   try {
-    return nodeModule.stripTypeScriptTypes(text)
+    return stripTypeScriptTypes(text)
   } catch (error) {
-    const transformed = attempt(() => compiled(text))
-    if (transformed === undefined) throw error
-    return transformed
+    if (!isNotErasable(error)) throw error
+    // Node's stack begins with the line.
+    const line = Number(/^:(\d+)/.exec(error.stack ?? '')?.[1])
+    throw Object.assign(new Error(erasureRefused, { cause: error }), { loc: { line } })
   } finally {
     Object.assign(process, { emitWarning })
   }
 }
 
-/** The browser accepts an enum, so the command must too. Node only strips types, but its compiler is also a package. */
-function compiled(text: string): string {
-  const { transformSync } = nodeModule.createRequire(import.meta.url)('amaro') as typeof import('amaro')
-  const { code, map: payload = '' } = transformSync(text, { mode: 'transform', sourceMap: true })
-  const map = new nodeModule.SourceMap(JSON.parse(payload) as nodeModule.SourceMapPayload)
-  return withLinesMoved(code, (line, column) => ({ originalLine: 0, ...map.findEntry(line, column) }).originalLine)
+function isNotErasable(error: unknown): error is Error {
+  return Error.isError(error) && 'code' in error && error.code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX'
 }

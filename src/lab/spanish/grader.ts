@@ -47,6 +47,7 @@ The file cannot be loaded: * => No se puede cargar el archivo: *
 The file cannot be loaded, at line #: * => No se puede cargar el archivo, en la línea #: *
 * imports #, but a solution may only have "import type" => * importa #, pero una solución solo puede usar "import type"
 * cannot use "await" => * no puede usar "await"
+Node cannot run this TypeScript. Write an object instead of an enum or a namespace, a field instead of a parameter property, and "x as T" instead of "<T>x". => Node no puede ejecutar este TypeScript. Escribe un objeto en vez de un enum o un namespace, un campo en vez de una propiedad de parámetro, y "x as T" en vez de "<T>x".
 a solution => una solución
 the file => el archivo
 The default export must be an object with initial and step. => La exportación por defecto debe ser un objeto con initial y step.
