@@ -11,7 +11,7 @@ import { writeFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 import { build, type InputOptions, type Plugin } from 'rolldown'
 import { scan } from 'rolldown/experimental'
-import { minifySync, parseSync, Visitor } from 'rolldown/utils'
+import { minifySync, parseSync, transformSync, Visitor } from 'rolldown/utils'
 import { isTest, layerOf, page } from './layers.ts'
 import { buildPages } from './pages.ts'
 import { sourceFiles } from './source-files.ts'
@@ -98,6 +98,7 @@ export async function bundle(folder: string, entryPoints: readonly string[], min
       builtPages('./pages.cjs'),
       ownUrls,
       lazyBuiltins(slowBuiltins),
+      wholeBuiltins,
       minifies && minifying,
       tracedFiles(join(root, 'src')),
     ],
@@ -281,6 +282,29 @@ function lazyBuiltins(names: readonly string[]): Plugin {
           .replace(imports, 'const $1 = process.getBuiltinModule($2)'),
     },
   }
+}
+
+/**
+ * Imports these modules whole, and reads each name where it is used. An older Node would fail to link an import of a name that it
+ * lacks, before `src/check-node.ts` can say which Node to install.
+ */
+const growingBuiltin = /^import \{([^}]*)\} from 'node:(crypto|fs|http2|module|zlib)'$/gm
+
+const wholeBuiltins: Plugin = {
+  name: 'whole-builtins',
+  transform: {
+    filter: { code: new RegExp(growingBuiltin.source, 'm') },
+    handler(code, id) {
+      const define: Record<string, string> = {}
+      const text = code.replace(growingBuiltin, (_, list: string, builtin: string) => {
+        for (const [, name = '', local = name] of list.matchAll(/(?:^|,)\s*(?!type )(\w+)(?: as (\w+))?/g))
+          define[local] = `node_${builtin}.${name}`
+        return `import * as node_${builtin} from 'node:${builtin}'`
+      })
+      const result = transformSync(id, text, { define, typescript: { onlyRemoveTypeImports: true } })
+      return result.errors.length === 0 ? result.code : this.error(result.errors[0]?.message ?? '')
+    },
+  },
 }
 
 /** The constants of a file of SQL only build text. Unless told so, the bundler keeps all of them for one imported number. */

@@ -438,10 +438,9 @@ export const parts: Readonly<Record<string, Part>> = {
       },
     ],
   },
-  'older-node': {
-    about: 'the short suite on Node 22.18 and 24.0, and the README on older Nodes, Bun and Deno',
-    areas: ['test/platforms/', 'src/check-node', 'src/os/'],
-    stages: ['22.18.0', '24.0.0'].map((version) => script('test:installed', `--node=${version}`)),
+  runtimes: {
+    about: "the README's first program on Bun and Deno, and the refusal of older Nodes",
+    areas: ['test/platforms/', 'src/check-node', 'src/os/', 'scripts/bundle.ts', 'scripts/check-node'],
     tests: ['test/platforms/first-minute'],
   },
   windows: {

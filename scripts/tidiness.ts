@@ -16,9 +16,6 @@ const silencers = ['oxlint-dis', 'eslint-dis', 'biome-ig', '@ts-ig', '@ts-noch']
   (start, at) => start + ['able', 'able', 'nore', 'nore', 'eck'][at],
 )
 
-const newInNode =
-  /^import \{[^}]*\b(registerHooks|flushCompileCache|enableCompileCache|findPackageJSON|DatabaseSync)\b[^}]*\} from 'node:/m
-
 /** Words that the source no longer uses, each with its replacement and the files that must keep it. */
 const retiredWords: readonly { readonly word: RegExp; readonly use: string; readonly except?: RegExp }[] = [
   { word: /\bfarewells?\b/, use: 'end error' },
@@ -97,12 +94,6 @@ const rules: Readonly<Record<string, Rule>> = {
       return undefined
     const read = /\btags(?:\?\.)?\[(?:'\w+'|\w+Tag)\]/.exec(withoutComments(file.text))
     return read === null ? undefined : `reads ${read[0]}, which a program may set: use roleOf or productTagsOf`
-  },
-  'nothing imported by name that Node 20 lacks': (file) => {
-    // On an old Node, such an import fails before the package can say which Node it needs (src/check-node.ts).
-    if (!file.path.startsWith('src/') || file.path.startsWith('src/cli/') || isTest(file.path)) return undefined
-    const name = newInNode.exec(file.text)?.[1]
-    return name === undefined ? undefined : `imports ${name} by name: import the whole module, "import * as nodeModule"`
   },
   'a silenced tool has a reason': (file) => {
     const silenced = file.text

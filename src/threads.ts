@@ -4,7 +4,7 @@
  * It needs no `join`, no member and no engine: a program imports it, and everything it creates lives in that process.
  * Where several exports do similar things, start with the first of the group. `docs/guides/threads/threads.md` is the guide.
  */
-import './check-node-for-threads.ts'
+import './check-node.ts'
 
 // Errors: check their `code`.
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'

@@ -40,7 +40,6 @@ describe('the rules themselves', () => {
     ['a silenced tool has a reason', 'src/base/quiet.ts', `// oxlint-${'disable'}-next-line no-var\n`],
     ['an expected type error only where types are tested', 'src/base/wrong.ts', `// @ts-${'expect'}-error\n`],
     ['no deadline for a whole suite', 'src/base/late.test.ts', "describe('it', { timeout: 1_000 }, () => {})\n"],
-    ['nothing imported by name that Node 20 lacks', 'src/node/new.ts', "import { registerHooks } from 'node:module'\n"],
     ['no meaning in the tags of a member', 'src/admin/guess.ts', "const is = tags['daemon'] === 1\n"],
     ['properties have a fixed seed', 'src/base/luck.test.ts', "import fc from 'fast-check'\n"],
     ['no internal barrel', 'src/base/all.ts', "export * from './one.ts'\nexport { two } from './two.ts'\n"],

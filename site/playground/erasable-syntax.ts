@@ -59,5 +59,6 @@ function firstNotErasable(code: string): number | undefined {
     return false
   }
 
-  return tokens.find(({ isType }, at) => (isType ? isAssertion(at) || isRefusedNamespace(at) : isRefusedValue(at)))?.start
+  return tokens.find(({ isType }, at) => (isType ? isAssertion(at) || isRefusedNamespace(at) : isRefusedValue(at)))
+    ?.start
 }

@@ -1,6 +1,6 @@
 /** Reads the text files that a command is given, and its standard input. `os/text-decoding.ts` says which encodings. */
 import { createReadStream } from 'node:fs'
-import * as nodeModule from 'node:module'
+import { registerHooks } from 'node:module'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { isCardumenError } from '../base/cardumen-error.ts'
@@ -59,7 +59,7 @@ export async function readJson(what: string, path: string, bytesMax: number, hin
  * @throws CardumenError `option-invalid`, `module-failed`.
  */
 export async function importSettings(url: string): Promise<object> {
-  const hooks = nodeModule.registerHooks({
+  const hooks = registerHooks({
     load(loaded, context, next) {
       if (loaded.startsWith('file:') && !loaded.includes('/node_modules/') && context.format !== 'addon')
         checkModuleText(fileURLToPath(loaded))

@@ -1,15 +1,16 @@
 /** The entry point of the `cardumen-sh` command. Like `main.ts`, it turns on the compile cache before it loads the rest. */
-import * as nodeModule from 'node:module'
+import { enableCompileCache } from 'node:module'
 import process from 'node:process'
 import { compileCacheFolder } from '../os/compile-cache.ts'
-import { canRunMembers, nodeRefused } from '../os/node-version.ts'
+import { nodeRefusal } from '../os/node-version.ts'
 
-if (!canRunMembers(process.versions.node)) {
-  process.stderr.write(`${nodeRefused()}\n`)
+const refusal = nodeRefusal()
+if (refusal !== undefined) {
+  process.stderr.write(`${refusal}\n`)
   process.exit(1)
 }
 process.env['NODE_COMPILE_CACHE'] ??= compileCacheFolder()
-nodeModule.enableCompileCache(process.env['NODE_COMPILE_CACHE'])
+enableCompileCache(process.env['NODE_COMPILE_CACHE'])
 const { runRecipe } = await import('./compute/recipe-shell.ts')
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => process.exit(1))
 process.exit(await runRecipe(process.argv.slice(2)))

@@ -4,9 +4,12 @@
  * `served-grant.ts` makes the calls.
  */
 import { once } from 'node:events'
-import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
-// Not by name: an old Node lacks what we use, and must get as far as the check of its version.
-import * as http2 from 'node:http2'
+import {
+  type IncomingHttpHeaders,
+  performServerHandshake,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2'
 import type { AddressInfo, Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
@@ -182,7 +185,7 @@ class Gateway implements ServedGateway {
     const client = socket.remoteAddress
     let hasGreeted = false
     connection.socket = socket.on('error', drop)
-    connection.session = http2.performServerHandshake(readingAhead(socket), sessionOptions).on('error', drop)
+    connection.session = performServerHandshake(readingAhead(socket), sessionOptions).on('error', drop)
     connection.session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       stream.on('error', () => undefined)
       const { served } = connection

@@ -3,9 +3,6 @@
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 
-/** Before Node 24, `enterWith` changes the resource itself, so the value would outlast its call. */
-const hasContextFrames = Number.parseInt(process.versions.node, 10) >= 24
-
 /** The context in which it was created. */
 export class SavedContext extends AsyncResource {
   constructor() {
@@ -20,11 +17,11 @@ export class SavedContext extends AsyncResource {
 
 /**
  * A framework may load this module during a request, and Node has no call that leaves all storages. It keeps them under
- * symbols of the resource: `context_frame`, or before Node 24 a `kResourceStore` for each.
+ * the resource's symbol `context_frame`.
  */
 const outside = new SavedContext()
 for (const key of Object.getOwnPropertySymbols(outside))
-  if (/context|store/i.test(key.description ?? '')) Reflect.set(outside, key, undefined)
+  if (key.description === 'context_frame') Reflect.set(outside, key, undefined)
 
 /**
  * Calls `run` in an empty context, and returns its result.
@@ -54,7 +51,6 @@ export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
     args: Args,
   ): Result {
     return resource.runInAsyncScope(() => {
-      if (!hasContextFrames) return super.run(value, work, ...args)
       this.enterWith(value)
       return work(...args)
     })
@@ -68,8 +64,7 @@ export class AsyncScope<Value> extends QuickStorage<Value> {
     work: (...args: Args) => Result,
     ...args: Args
   ): Result {
-    const resource = hasContextFrames ? outside : outsideRequests(() => new SavedContext())
-    return this.runWithin(resource, value, work, args)
+    return this.runWithin(outside, value, work, args)
   }
 
   current(): Value | undefined {

@@ -1,5 +1,5 @@
 /** Reads the files of `--env-file`, with Node's own parser. Values are secrets, so no error quotes a file. */
-import * as nodeUtil from 'node:util'
+import { parseEnv } from 'node:util'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
 import { readTextSync } from './text-decoding.ts'
@@ -13,7 +13,7 @@ const bytesMax = 1_048_576
  */
 export function readEnvFiles(paths: readonly string[]): Record<string, string> {
   return Object.fromEntries(
-    paths.flatMap((path) => Object.entries(nodeUtil.parseEnv(envFileText(path)) as Record<string, string>)),
+    paths.flatMap((path) => Object.entries(parseEnv(envFileText(path)) as Record<string, string>)),
   )
 }
 

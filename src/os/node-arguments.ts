@@ -7,7 +7,7 @@
  * therefore passed on as they resolved when this process started. The same applies to NODE_OPTIONS.
  */
 import { statSync } from 'node:fs'
-import * as nodeModule from 'node:module'
+import { createRequire, registerHooks } from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
@@ -90,11 +90,11 @@ function found(option: string, name: string, folder = startFolder): string {
   const isRequired = option === '--require' || option === '-r'
   const parentURL = pathToFileURL(join(folder, '/')).href
   // `import.meta.resolve` ignores its second argument, the parent, without a flag. A hook sets the parent instead.
-  const hooks = nodeModule.registerHooks({
+  const hooks = registerHooks({
     resolve: (specifier, context, next) => next(specifier, { ...context, parentURL }),
   })
   try {
-    return isRequired ? nodeModule.createRequire(parentURL).resolve(name) : import.meta.resolve(name)
+    return isRequired ? createRequire(parentURL).resolve(name) : import.meta.resolve(name)
   } catch {
     return name
   } finally {

@@ -11,7 +11,7 @@
  *
  * Windows has named pipes instead. They have no files, and by default only their user and administrators can write to them.
  */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { lstat, mkdir, readdir, realpath, stat, unlink } from 'node:fs/promises'
 import { connect } from 'node:net'
@@ -158,5 +158,5 @@ function fits(folder: string): boolean {
 }
 
 function shortHash(text: string): string {
-  return nodeCrypto.hash('sha256', text, 'hex').slice(0, hashDigits)
+  return hash('sha256', text, 'hex').slice(0, hashDigits)
 }

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { after, afterEach, beforeEach, describe, it } from 'node:test'
 import { root } from '../../scripts/tools.ts'
-import { isSqliteSound, nodeRange } from '../../src/os/node-version.ts'
+import { isSqliteSound, nodeRange, nodeRefusal } from '../../src/os/node-version.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -137,6 +137,14 @@ describe('the oldest Node', () => {
     assert.partialDeepStrictEqual(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), {
       engines: { node: nodeRange },
     })
+  })
+
+  it('is compared by numbers', () => {
+    const tried = ['8.17.0', '25.9.0', nodeRange.slice('>='.length), '26.100.0', '27.0.0-nightly', '100.0.0']
+    assert.deepEqual(
+      tried.filter((version) => nodeRefusal(version) !== undefined),
+      ['8.17.0', '25.9.0'],
+    )
   })
 
   it('of the members has a SQLite that keeps their state', () => {

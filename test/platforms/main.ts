@@ -2,7 +2,7 @@
  * Runs the short suite in `project/` against the packed package, installed in an empty project.
  *
  * `npm run test:installed` uses this machine's Node. `npm run test:windows` (`--windows`) does the same on Windows, and
- * elsewhere uses Windows' Node under Wine. `--node=22.18.0` installs that version, and runs the suite there on PostgreSQL.
+ * elsewhere uses Windows' Node under Wine.
  * Other arguments are options of Node, such as `--test-name-pattern=down`.
  */
 import { spawn } from 'node:child_process'
@@ -15,8 +15,6 @@ import { snippetsOf } from '../documents/snippet-extraction.ts'
 import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
-import { TestPostgres } from '../support/postgres.ts'
-import { compileInPlace, installNode } from './older-node.ts'
 import { checkWine, Wine } from './wine.ts'
 
 const suiteMsMax = 600_000
@@ -24,22 +22,13 @@ const suiteMsMax = 600_000
 async function runSuite(given: readonly string[]): Promise<number> {
   const needsWine = given.includes('--windows') && process.platform !== 'win32'
   if (needsWine) checkWine()
-  const args = [
-    '--test-reporter=spec',
-    ...given.filter((argument) => !/^--(?:windows$|node=)/.test(argument)),
-    'suite.ts',
-  ]
+  const args = ['--test-reporter=spec', ...given.filter((argument) => argument !== '--windows'), 'suite.ts']
   using temporary = mkdtempDisposableSync(join(realpathSync.native(tmpdir()), 'cardumen-installed-'))
   await using wine = needsWine ? await Wine.start(temporary.path) : undefined
   const project = join(wine?.drive ?? temporary.path, 'my project')
   await install(project)
   if (wine !== undefined) return await wine.runNode(project, args, suiteMsMax)
-  const version = given.find((argument) => argument.startsWith('--node='))?.slice('--node='.length)
-  const node = version === undefined ? process.execPath : await installNode(version)
-  if (version !== undefined) await compileInPlace(project)
-  await using database = version === undefined ? undefined : await TestPostgres.start()
-  const env = { ...process.env, SUITE_DATABASE: database?.url }
-  const suite = spawn(node, args, { cwd: project, env, stdio: 'inherit', timeout: suiteMsMax })
+  const suite = spawn(process.execPath, args, { cwd: project, stdio: 'inherit', timeout: suiteMsMax })
   return ((await once(suite, 'exit'))[0] as number | null) ?? 1
 }
 

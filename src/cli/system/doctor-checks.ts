@@ -25,7 +25,7 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import type { PostgresInspector, ServerReport } from '../../engines/postgres/postgres-inspector.ts'
 import { systemFormat } from '../../engines/system-format.ts'
-import { canStoreInSqlite, isSqliteSound, nodeNeeded } from '../../os/node-version.ts'
+import { isSqliteSound } from '../../os/node-version.ts'
 import { hostOf, openEngine } from '../../node/joining/open-engine.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
 import { isEnrolled, networkFileSystem, postgresAddressOf, stateFolderOf } from '../../node/local/state-folder.ts'
@@ -186,7 +186,6 @@ function nodeVersion(folder: string): Result {
   }
   const { node, sqlite = 'unknown' } = process.versions
   const detail = `${node}, with SQLite ${sqlite}`
-  if (!canStoreInSqlite(node)) return warn(detail, `SQLite and backups need ${nodeNeeded}.`)
   if (isSqliteSound(sqlite)) return ok(detail)
   return warn(detail, 'This SQLite can damage the state file: use Node from https://nodejs.org.')
 }

@@ -1,6 +1,17 @@
 /** The files of `container-marks.ts`. A file's name says who owns it, and only its owner writes to it. */
 import { randomBytes } from 'node:crypto'
-import * as fs from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  lchownSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  statSync,
+  unlinkSync,
+  writeSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { attempt } from '../../base/thrown.ts'
 import { ownIdentity, type ProcessIdentity } from '../../os/process-life.ts'
@@ -25,11 +36,11 @@ export function processNameOf({ pidNamespace, pid, startTime }: ProcessIdentity)
 
 /** Undefined if the file is gone, or still empty. */
 export function readMarks({ path }: MarkOwner): Float64Array | undefined {
-  const handle = attempt(() => fs.openSync(path, 'r'))
+  const handle = attempt(() => openSync(path, 'r'))
   if (handle === undefined) return undefined
   const marks = new Float64Array(fieldCount)
-  const sizeBytes = attempt(() => fs.readSync(handle, marks))
-  fs.closeSync(handle)
+  const sizeBytes = attempt(() => readSync(handle, marks))
+  closeSync(handle)
   return sizeBytes === marks.byteLength ? marks : undefined
 }
 
@@ -57,28 +68,28 @@ export class MarkFile {
   write(index: number, ...values: readonly number[]): void {
     this.#marks.set(values, index)
     const handle = this.#handle
-    if (handle !== undefined) attempt(() => fs.writeSync(handle, this.#marks, 0, this.#marks.byteLength, 0))
+    if (handle !== undefined) attempt(() => writeSync(handle, this.#marks, 0, this.#marks.byteLength, 0))
   }
 
   /** The owners of the files that belong to other threads, or only to other containers. */
   others(kind: 'threads' | 'containers'): readonly MarkOwner[] {
     const own = kind === 'threads' ? this.#name : this.#containerPrefix
-    const names = attempt(() => fs.readdirSync(this.#folder)) ?? []
+    const names = attempt(() => readdirSync(this.#folder)) ?? []
     return names
       .filter((name) => !name.startsWith(own) && name.split('_').length === 5)
       .map((name) => this.#ownerOf(name))
   }
 
   createIfAbsent(): void {
-    if (attempt(() => fs.existsSync(this.owner.path)) !== false) return
+    if (attempt(() => existsSync(this.owner.path)) !== false) return
     this.remove()
     attempt(() => {
-      fs.mkdirSync(this.#folder, { mode: 0o700 })
+      mkdirSync(this.#folder, { mode: 0o700 })
       // A container that runs as root must not shut out the user who owns the state.
-      const { uid, gid } = fs.statSync(dirname(this.#folder))
-      if (process.geteuid?.() === 0) fs.lchownSync(this.#folder, uid, gid)
+      const { uid, gid } = statSync(dirname(this.#folder))
+      if (process.geteuid?.() === 0) lchownSync(this.#folder, uid, gid)
     })
-    this.#handle = attempt(() => fs.openSync(this.owner.path, 'wx', 0o644))
+    this.#handle = attempt(() => openSync(this.owner.path, 'wx', 0o644))
     this.write(field.isLocked, Number(this.#handle !== undefined && tryLockHandle(this.#handle, 'exclusive')))
   }
 
@@ -86,8 +97,8 @@ export class MarkFile {
     const handle = this.#handle
     if (handle === undefined) return
     this.#handle = undefined
-    attempt(() => fs.unlinkSync(this.owner.path))
-    attempt(() => fs.closeSync(handle))
+    attempt(() => unlinkSync(this.owner.path))
+    attempt(() => closeSync(handle))
   }
 
   #ownerOf(name: string): MarkOwner {

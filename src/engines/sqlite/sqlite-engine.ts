@@ -15,7 +15,6 @@ import { siblingModule } from '../../os/sibling-module.ts'
 import { EngineThread, errorOf, type News } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
 import { openWaitMsDefault } from './sqlite-bounds.ts'
-import { nodeSqlite } from './node-sqlite.ts'
 import { Reader } from './sqlite-reader.ts'
 import { RunWaits } from './runs/sqlite-run-waits.ts'
 import { SqliteRunStore } from './runs/sqlite-run-store.ts'
@@ -39,8 +38,6 @@ export interface OpenOptions {
  * @throws CardumenError `state-unwritable`, `state-newer`, `state-older`, `state-damaged`, `disk-full`, `cancelled`, `timed-out`.
  */
 export async function openSqliteEngine(options: OpenOptions): Promise<SqliteEngine> {
-  // Refuses an old Node before anything is written.
-  nodeSqlite()
   const { folder, signal, openTimeoutMs = openWaitMsDefault } = options
   const files = stateFiles(folder)
   const cancelled = (): CardumenError => new CardumenError('cancelled', 'opening the state folder was cancelled')

@@ -5,7 +5,7 @@
  * It commits one group per turn of its event loop, so that messages and ticks are handled in between. Requests that arrive
  * during a commit form the next group: the slower the disk, the larger the groups.
  */
-import * as nodeModule from 'node:module'
+import { flushCompileCache } from 'node:module'
 import { setPriority } from 'node:os'
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { ownIdentity } from '../../os/process-life.ts'
@@ -301,7 +301,7 @@ async function main(port: MessagePort, { folder, openWaitMs }: WriterData): Prom
     }
     new WriterThread(port, state, files)
     // Saves the next processes compiling this thread's code again. Does nothing if the compile cache is off; Deno has none.
-    nodeModule.flushCompileCache?.()
+    flushCompileCache()
   } catch (error) {
     port.postMessage({ kind: 'failed', failure: openFailureOf(error, files.database) } satisfies Report)
     closePort(port)

@@ -1,5 +1,5 @@
 /** `ObjectStore` in a bucket of Amazon S3, or of any server that speaks its protocol. */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { plainView } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
@@ -103,7 +103,7 @@ export class Bucket implements ObjectStore {
     url.search = queryOf(query)
     const digest = await crypto.subtle.digest('SHA-256', (body ?? nothing) as Uint8Array<ArrayBuffer>)
     // A bucket with Object Lock needs a checksum, and all servers know this one. Node lacks MD5 in FIPS mode.
-    const bodyMd5 = method === 'PUT' ? attempt(() => nodeCrypto.hash('md5', body ?? nothing, 'base64')) : undefined
+    const bodyMd5 = method === 'PUT' ? attempt(() => hash('md5', body ?? nothing, 'base64')) : undefined
     const unsigned = { method, url, region, bodyDigest: Buffer.from(digest).toString('hex'), bodyMd5 }
     let credentials!: Credentials
     const headers = async (): Promise<Record<string, string>> => ({

@@ -6,7 +6,7 @@
  */
 import type { ChildProcess } from 'node:child_process'
 import { closeSync, mkdirSync, openSync } from 'node:fs'
-import * as nodeModule from 'node:module'
+import { flushCompileCache } from 'node:module'
 import { Socket } from 'node:net'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -61,7 +61,7 @@ export async function compileDaemon(stateFolder: string): Promise<void> {
   if (isEnrolled(stateFolder)) await import(agentEntry().href)
   await import(daemonEntry().href)
   await import('../../services/wiring.ts')
-  nodeModule.flushCompileCache()
+  flushCompileCache()
 }
 
 /** A daemon outlives its first token, and cannot call this process's function for another. @throws CardumenError `option-invalid`. */

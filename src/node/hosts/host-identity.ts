@@ -5,7 +5,7 @@
  * host name proves none of that: containers often have equal ones. So the identity is a hash of what the kernel says about
  * this boot and this container. Taking one machine for two hosts costs only speed, so a process in doubt is a host of its own.
  */
-import * as nodeCrypto from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { readlinkSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -33,7 +33,7 @@ export interface HostIdentity {
 }
 
 /** Stands for the facts where they cannot be read. The daemons and programs that this process starts inherit only its name. */
-const unknownFacts = nodeCrypto.randomUUID()
+const unknownFacts = randomUUID()
 
 /** @throws CardumenError `name-invalid`, `option-invalid`. */
 export function hostIdentityOf(stateFolder: string): HostIdentity {
@@ -80,5 +80,5 @@ function labelOf(machine: string): string {
 }
 
 function digestOf(...parts: readonly string[]): string {
-  return nodeCrypto.hash('sha256', parts.join('\n'))
+  return hash('sha256', parts.join('\n'))
 }

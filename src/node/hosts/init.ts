@@ -1,5 +1,5 @@
 /** `cardumen init`: creates a system in etcd, with its role and its authority, and enrols this host. It starts nothing. */
-import * as nodeCrypto from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type EtcdAccess, parseEtcdAddress } from '../../engines/etcd/etcd-address.ts'
 import { openEtcdEngine } from '../../engines/etcd/etcd-engine.ts'
@@ -48,9 +48,9 @@ export async function initSystem(options: InitOptions): Promise<HostFile> {
   await using administration = new Administration(root, await openEtcdEngine({ ...root, folder, acceptsEarlier: true }))
   const { engine } = administration
   const attempt = attemptOf(folder)
-  const id = before?.id ?? nodeCrypto.hash('sha256', attempt).slice(0, 16)
+  const id = before?.id ?? hash('sha256', attempt).slice(0, 16)
   // Two commands that run at once must give the host the same password.
-  const password = nodeCrypto.createHmac('sha256', attempt).update(root.password).digest('hex')
+  const password = createHmac('sha256', attempt).update(root.password).digest('hex')
   const other = (await hostRows.list(engine)).find((row) => row.value.id !== id)
   if (other !== undefined && fill === undefined && options.existing !== true)
     throw new CardumenError(

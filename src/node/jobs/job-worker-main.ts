@@ -9,7 +9,7 @@
  *
  * An error that nothing catches, or a call of `process.exit`, fails only the job whose code it came from.
  */
-import * as nodeModule from 'node:module'
+import { flushCompileCache } from 'node:module'
 import { MessageChannel, parentPort, setEnvironmentData, workerData } from 'node:worker_threads'
 import { QuickStorage } from '../../os/async-scope.ts'
 import { endExecution } from '../../services/durable/replay/execution-span.ts'
@@ -332,7 +332,7 @@ function load(url: string): Promise<ProgramModule> {
     await lookForTracer()
     loaded.set(url, module)
     // Node writes the cache only when a thread ends, which is too late for the threads that start next.
-    nodeModule.flushCompileCache?.()
+    flushCompileCache()
     send(parcel(0, fromWorker.module, toUtf8(url)))
     return module
   })

@@ -2,7 +2,7 @@
  * Names a module by its package, so that the name depends neither on the folder of a release nor on how the package was
  * installed: as a member of a workspace, through a link, or as a copy.
  */
-import * as fs from 'node:fs'
+import { existsSync } from 'node:fs'
 import { basename, dirname, join, relative, sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { attempt } from '../../base/thrown.ts'
@@ -156,5 +156,5 @@ function exists(url: string): boolean {
 
 /** Confined code is refused even this question about a path outside its folders. */
 function isThere(path: string): boolean {
-  return attempt(() => fs.existsSync(path)) === true
+  return attempt(() => existsSync(path)) === true
 }

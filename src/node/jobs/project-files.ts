@@ -1,5 +1,5 @@
 /** The user's project on this machine's disk: portable paths in it, and the versions of its modules. */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
@@ -115,5 +115,5 @@ export class ProjectFiles implements Project {
 }
 
 function digestOfAll(files: readonly string[]): string {
-  return nodeCrypto.hash('sha1', files.join(), 'base64url')
+  return hash('sha1', files.join(), 'base64url')
 }

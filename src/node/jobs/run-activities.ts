@@ -45,10 +45,8 @@ export function unobserved<Result>(work: () => Result): Result {
   return isUnobserved.run(true, work)
 }
 
-/** Older Nodes ignore `trackPromises`, so `onResource` skips promises too. */
 function enableHook(callbacks: HookCallbacks): void {
-  const options = { ...callbacks, trackPromises: false }
-  createHook(options).enable()
+  createHook({ ...callbacks, trackPromises: false }).enable()
 }
 
 /** An `after` hook slows down every callback of the process, so it waits for the first request. */
@@ -65,7 +63,7 @@ function currentListener(): ((activity: Activity) => void) | undefined {
 }
 
 function onResource(id: number, type: string, _: number, resource: Resource): void {
-  if (type === 'PROMISE' || type === 'TickObject') return
+  if (type === 'TickObject') return
   const listener = currentListener()
   const activity = listener && activityOf(id, type, resource)
   if (activity !== undefined) listener?.(activity)

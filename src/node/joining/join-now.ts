@@ -1,5 +1,5 @@
 /** Makes a new member: it opens the engine, joins with the kernel, and starts the `System` on that member. */
-import * as nodeModule from 'node:module'
+import { flushCompileCache } from 'node:module'
 import type { SharedPassword } from '../../engines/shared-password.ts'
 import type { SystemEnvironment } from '../../services/wiring.ts'
 import { isUserProcess } from '../local/bundle-variables.ts'
@@ -109,7 +109,7 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
     system.memberships.rejoined.add(() => void keepReachChecked(system.internals.member))
   }
   // Node writes its compile cache at exit, which a killed copy never reaches; its replacement would compile again.
-  if (copy !== undefined) setTimeout(() => nodeModule.flushCompileCache(), cacheFlushDelayMs).unref()
+  if (copy !== undefined) setTimeout(() => flushCompileCache(), cacheFlushDelayMs).unref()
   return system
 }
 

@@ -4,7 +4,7 @@
  * A daemon's record has 16 bits of a hash for each of its variables: enough to name those that differ, and too few to
  * recover a value.
  */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { resolve } from 'node:path'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { readEnvFiles } from '../../os/env-files.ts'
@@ -90,7 +90,7 @@ export function isPassedOn(variable: string): boolean {
 }
 
 function checksumOf(value: string): string {
-  return nodeCrypto.hash('sha1', value).slice(0, 4)
+  return hash('sha1', value).slice(0, 4)
 }
 
 export function listOfNames(option: string, given: unknown): readonly string[] {

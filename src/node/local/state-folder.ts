@@ -9,7 +9,7 @@
  * A system in PostgreSQL needs its folder only for the logs and records of daemons and for unpacked bundles, so the
  * folder need not exist. It is named after the URL, and is in the temporary folder if the project is read-only.
  */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -263,7 +263,7 @@ function isOwnOrAbsent(folder: string): boolean {
 }
 
 function shortHash(text: string): string {
-  return nodeCrypto.hash('sha256', text).slice(0, 12)
+  return hash('sha256', text).slice(0, 12)
 }
 
 /** The project whose modules a member runs: the one that contains its state folder, or else its working folder. */

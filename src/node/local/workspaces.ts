@@ -1,5 +1,5 @@
 /** The packages of a workspace of npm, Yarn or pnpm, as its root lists them. */
-import * as fs from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { attempt } from '../../base/thrown.ts'
 
@@ -21,7 +21,7 @@ export function workspaceMembersOf(folder: string): string[] {
 }
 
 function patternsOf(folder: string): string[] {
-  const read = (name: string): string => fs.readFileSync(join(folder, name), 'utf8').trimStart()
+  const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trimStart()
   const workspaces = attempt(() => (JSON.parse(read('package.json')) as { workspaces?: unknown }).workspaces)
   const listed = Array.isArray(workspaces) ? workspaces : (workspaces as { packages?: unknown } | undefined)?.packages
   const yaml = attempt(() => read('pnpm-workspace.yaml')) ?? ''
@@ -35,6 +35,6 @@ function packagesAt(folder: string, patterns: readonly string[]): string[] {
   if (patterns.length === 0) return []
   const options = { cwd: folder, exclude: (path: string) => basename(path) === 'node_modules' }
   const wanted = patterns.map((pattern) => `${pattern}/package.json`)
-  const manifests = attempt(() => fs.globSync(wanted, options)) ?? []
+  const manifests = attempt(() => globSync(wanted, options)) ?? []
   return manifests.toSorted().map((manifest) => join(folder, dirname(manifest)))
 }

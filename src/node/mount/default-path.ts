@@ -8,7 +8,19 @@
  * mount on it, and detaches that mount. So a mount keeps a file in its folder, which makes the removal fail.
  */
 import { randomUUID } from 'node:crypto'
-import * as fs from 'node:fs'
+import {
+  closeSync,
+  constants,
+  existsSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readlinkSync,
+  rmdirSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
@@ -37,15 +49,15 @@ export function isInTmp(path: string): boolean {
 
 /** Undefined unless the path is a link. */
 export function targetOf(path: string): string | undefined {
-  return attempt(() => fs.readlinkSync(path))
+  return attempt(() => readlinkSync(path))
 }
 
 /** Makes the path a link, unless that would replace something of another user, or a folder that is in use. */
 export function putLink(path: string, target: string): void {
   if (systemFolderOf(path, { isReal: true }) !== undefined || targetOf(path) === target) return
   removeOwnLink(path)
-  if (isOwn(path) && !isInUse(path)) attempt(() => fs.rmdirSync(path))
-  attempt(() => fs.symlinkSync(target, path))
+  if (isOwn(path) && !isInUse(path)) attempt(() => rmdirSync(path))
+  attempt(() => symlinkSync(target, path))
 }
 
 /** Links this user's default paths to a chosen mount point, and returns those that stored files may contain. */
@@ -57,7 +69,7 @@ export function linkOwnPaths(chosen: string): string[] {
 }
 
 export function removeOwnLink(path: string): void {
-  if (targetOf(path) !== undefined && isOwn(path)) attempt(() => fs.unlinkSync(path))
+  if (targetOf(path) !== undefined && isOwn(path)) attempt(() => unlinkSync(path))
 }
 
 /**
@@ -69,23 +81,23 @@ export function holdFolder(folder: string): (() => void) | undefined {
   const name = `.held-by-${process.pid}-${randomUUID()}`
   let descriptor: number | undefined
   try {
-    descriptor = fs.openSync(folder, fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW)
-    fs.writeFileSync(`/proc/self/fd/${descriptor}/${name}`, '')
+    descriptor = openSync(folder, constants.O_DIRECTORY | constants.O_NOFOLLOW)
+    writeFileSync(`/proc/self/fd/${descriptor}/${name}`, '')
     dropEndedHolds(folder)
   } catch (error) {
     // A mount also works on a folder that this user cannot write.
     if (['ENOENT', 'ENOTDIR', 'ELOOP'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
   } finally {
-    if (descriptor !== undefined) fs.closeSync(descriptor)
+    if (descriptor !== undefined) closeSync(descriptor)
   }
-  return () => attempt(() => fs.unlinkSync(join(folder, name)))
+  return () => attempt(() => unlinkSync(join(folder, name)))
 }
 
 /** The views of programs do not hold their folder, so the tables of all processes are read too. */
 function isInUse(folder: string): boolean {
   dropEndedHolds(folder)
-  if (attempt(() => fs.readdirSync(folder))?.length !== 0) return true
-  return fs.readdirSync('/proc').some((name) => /^\d+$/.test(name) && mountedFolders(name).includes(folder))
+  if (attempt(() => readdirSync(folder))?.length !== 0) return true
+  return readdirSync('/proc').some((name) => /^\d+$/.test(name) && mountedFolders(name).includes(folder))
 }
 
 export function isHold(name: string): boolean {
@@ -93,12 +105,12 @@ export function isHold(name: string): boolean {
 }
 
 function dropEndedHolds(folder: string): void {
-  for (const name of attempt(() => fs.readdirSync(folder)) ?? []) {
+  for (const name of attempt(() => readdirSync(folder)) ?? []) {
     const [, pid] = holdName.exec(name) ?? []
-    if (pid !== undefined && !fs.existsSync(`/proc/${pid}`)) attempt(() => fs.unlinkSync(join(folder, name)))
+    if (pid !== undefined && !existsSync(`/proc/${pid}`)) attempt(() => unlinkSync(join(folder, name)))
   }
 }
 
 export function isOwn(path: string): boolean {
-  return attempt(() => fs.lstatSync(path).uid === process.getuid?.()) === true
+  return attempt(() => lstatSync(path).uid === process.getuid?.()) === true
 }

@@ -13,7 +13,24 @@
  */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import * as fs from 'node:fs'
+import {
+  accessSync,
+  closeSync,
+  constants,
+  copyFileSync,
+  existsSync,
+  fsyncSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import process from 'node:process'
@@ -45,17 +62,17 @@ export class LocalSpoolFolder implements SpoolFolder {
     this.#stateFolder = stateFolder
     const [lasting, temporary] = placesOf(stateFolder)
     const all = canWriteStateFolder(stateFolder) ? lasting : temporary
-    fs.mkdirSync(all, { recursive: true, mode: 0o700 })
-    if (fs.lstatSync(all).uid !== process.getuid?.()) throw new Error(`${all} belongs to another user. Remove it.`)
+    mkdirSync(all, { recursive: true, mode: 0o700 })
+    if (lstatSync(all).uid !== process.getuid?.()) throw new Error(`${all} belongs to another user. Remove it.`)
     this.#prefix = `${shortHashOf(root)}.`
     // The folder gets its final name only when it is locked, or another mount could take it over.
-    const unnamed = fs.mkdtempSync(join(all, 'new-'))
+    const unnamed = mkdtempSync(join(all, 'new-'))
     if (lock(unnamed) === undefined)
       throw new Error(
         `${all} cannot be locked. A mount needs "flock" of util-linux, and a state folder on a local disk.`,
       )
     this.path = join(all, `${this.#prefix}${lifeNamespace()}.${ownLife()}.${randomBytes(6).toString('hex')}`)
-    fs.renameSync(unnamed, this.path)
+    renameSync(unnamed, this.path)
   }
 
   create(writer: string, number: number): Journal {
@@ -65,8 +82,8 @@ export class LocalSpoolFolder implements SpoolFolder {
 
   explain(writer: string, why: string | undefined): void {
     const path = join(this.path, `${writer}.why`)
-    if (why === undefined) fs.rmSync(path, { force: true })
-    else this.withReserve(() => fs.writeFileSync(path, why, { flush: true }))
+    if (why === undefined) rmSync(path, { force: true })
+    else this.withReserve(() => writeFileSync(path, why, { flush: true }))
   }
 
   takeOver(): Journal[] {
@@ -75,19 +92,19 @@ export class LocalSpoolFolder implements SpoolFolder {
       if (held === undefined) continue
       try {
         moveJournals(folder, this.path)
-        fs.rmSync(folder, { recursive: true, force: true })
+        rmSync(folder, { recursive: true, force: true })
       } catch (error) {
         // They wait for a mount that has room, and `status` shows them.
         if (!isDiskFull(error)) throw error
       } finally {
-        fs.closeSync(held)
+        closeSync(held)
       }
     }
     return journalsIn(this.path).flatMap((path) => attempt(() => new JournalFile(path, 'r+')) ?? [])
   }
 
   close(): void {
-    if (journalsIn(this.path).length === 0) fs.rmSync(this.path, { recursive: true, force: true })
+    if (journalsIn(this.path).length === 0) rmSync(this.path, { recursive: true, force: true })
   }
 
   withReserve(write: () => void): void {
@@ -96,7 +113,7 @@ export class LocalSpoolFolder implements SpoolFolder {
     } catch (error) {
       if (!isDiskFull(error)) throw error
       this.#hasReserve = false
-      fs.rmSync(join(this.path, 'reserve'), { force: true })
+      rmSync(join(this.path, 'reserve'), { force: true })
       write()
       this.#fillReserve()
     }
@@ -105,7 +122,7 @@ export class LocalSpoolFolder implements SpoolFolder {
   /** Takes as much as fits. The bytes are random, because a disk may compress them. */
   #fillReserve(): void {
     attempt(() => {
-      fs.writeFileSync(join(this.path, 'reserve'), randomBytes(reserveBytes))
+      writeFileSync(join(this.path, 'reserve'), randomBytes(reserveBytes))
       this.#hasReserve = true
     })
   }
@@ -134,7 +151,7 @@ function spooledIn(
   return spoolsOf(stateFolder)
     .flatMap(journalsIn)
     .flatMap((journal) => {
-      const stats = fs.statSync(journal, { throwIfNoEntry: false })
+      const stats = statSync(journal, { throwIfNoEntry: false })
       const why = stats && reasonOf(journal, stats.mtimeMs)
       if (stats === undefined || why === undefined) return []
       try {
@@ -142,7 +159,7 @@ function spooledIn(
         changes?.close()
         return changes === undefined ? [] : { journal, why, path: changes.facts.path, sinceMs: changes.facts.sinceMs }
       } catch (error) {
-        if (!fs.existsSync(journal)) return []
+        if (!existsSync(journal)) return []
         return { journal, why: `It cannot be read: ${messageOf(error)}`, path: journal, sinceMs: stats.mtimeMs }
       }
     })
@@ -151,7 +168,7 @@ function spooledIn(
 function reasonFor(journal: string, ageMs: number): string | undefined {
   const [, namespace, life] = basename(dirname(journal)).split('.').map(Number)
   if (namespace === lifeNamespace() && isCertainlyDead(life ?? 0)) return 'Their mount has ended.'
-  const noted = attempt(() => fs.readFileSync(reasonPathOf(journal), 'utf8'))
+  const noted = attempt(() => readFileSync(reasonPathOf(journal), 'utf8'))
   return noted ?? (ageMs > overdueMs ? 'Their mount is slow, paused or gone.' : undefined)
 }
 
@@ -165,21 +182,21 @@ function placesOf(stateFolder: string): readonly [lasting: string, temporary: st
 /** Any user could have created a place in the temporary folder, with journals that would overwrite files. */
 function spoolsOf(stateFolder: string): string[] {
   return [...new Set(placesOf(stateFolder))]
-    .filter((place) => attempt(() => fs.lstatSync(place).uid === process.getuid?.()))
+    .filter((place) => attempt(() => lstatSync(place).uid === process.getuid?.()))
     .flatMap(pathsIn)
 }
 
 /** Creates it if need be: on PostgreSQL, a host works without one. */
 function canWriteStateFolder(stateFolder: string): boolean {
   attempt(() => {
-    if (fs.mkdirSync(stateFolder, { recursive: true, mode: 0o700 }) !== undefined) ignoreInGit(stateFolder)
+    if (mkdirSync(stateFolder, { recursive: true, mode: 0o700 }) !== undefined) ignoreInGit(stateFolder)
   })
   return isWritable(stateFolder)
 }
 
 function isWritable(folder: string): boolean {
   try {
-    fs.accessSync(folder, fs.constants.W_OK)
+    accessSync(folder, constants.W_OK)
     return true
   } catch {
     return false
@@ -190,28 +207,28 @@ function isWritable(folder: string): boolean {
 function moveJournals(from: string, to: string): void {
   const names = journalsIn(from).map((journal) => basename(journal))
   try {
-    for (const name of names) fs.renameSync(join(from, name), join(to, name))
+    for (const name of names) renameSync(join(from, name), join(to, name))
     return
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error
   }
-  const drafts = fs.mkdtempSync(join(to, 'drafts-'))
+  const drafts = mkdtempSync(join(to, 'drafts-'))
   try {
     for (const name of names) copyToDisk(join(from, name), join(drafts, name))
     moveJournals(drafts, to)
     syncFolder(to)
   } finally {
-    fs.rmSync(drafts, { recursive: true, force: true })
+    rmSync(drafts, { recursive: true, force: true })
   }
 }
 
 function copyToDisk(from: string, to: string): void {
-  fs.copyFileSync(from, to)
-  const descriptor = fs.openSync(to, 'r+')
+  copyFileSync(from, to)
+  const descriptor = openSync(to, 'r+')
   try {
-    fs.fsyncSync(descriptor)
+    fsyncSync(descriptor)
   } finally {
-    fs.closeSync(descriptor)
+    closeSync(descriptor)
   }
 }
 
@@ -220,15 +237,15 @@ function copyToDisk(from: string, to: string): void {
  * process takes on our descriptor lasts until we close it.
  */
 function lock(folder: string): number | undefined {
-  const descriptor = attempt(() => fs.openSync(folder, 'r'))
+  const descriptor = attempt(() => openSync(folder, 'r'))
   if (descriptor === undefined) return undefined
   if (spawnSync('flock', ['-n', '0'], { stdio: [descriptor, 'ignore', 'ignore'] }).status === 0) return descriptor
-  fs.closeSync(descriptor)
+  closeSync(descriptor)
   return undefined
 }
 
 function pathsIn(folder: string): string[] {
-  return (attempt(() => fs.readdirSync(folder)) ?? []).map((name) => join(folder, name))
+  return (attempt(() => readdirSync(folder)) ?? []).map((name) => join(folder, name))
 }
 
 function journalsIn(folder: string): string[] {

@@ -3,7 +3,7 @@
  *
  * For a small file, a trip to the thread pool costs more than the system call that it makes, so there are few of them.
  */
-import * as nodeCrypto from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import {
   closeSync,
   constants,
@@ -56,11 +56,11 @@ export function cacheFolderOf(stateFolder: string, systemId: string): ContentFol
 
 export const contentHashes: ContentHashes = {
   async digestOf(bytes: Uint8Array): Promise<string> {
-    if (bytes.length <= inLineBytesMax) return nodeCrypto.hash('sha256', bytes)
+    if (bytes.length <= inLineBytesMax) return hash('sha256', bytes)
     return Buffer.from(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex')
   },
   newHash(): Hash {
-    const state = nodeCrypto.createHash('sha256')
+    const state = createHash('sha256')
     return { update: (bytes) => void state.update(bytes), digest: () => state.copy().digest('hex') }
   },
   checksumOf(bytes: Uint8Array): number {
@@ -84,7 +84,7 @@ export class ContentFolder implements ContentFiles {
 
   /** Systems in etcd can share a state folder, and must not collect each other's files. */
   constructor(stateFolder: string, systemId: string, { parent = contentsPath(stateFolder), subfolder = '' } = {}) {
-    this.path = join(parent, nodeCrypto.hash('sha256', systemId).slice(0, 16), subfolder)
+    this.path = join(parent, hash('sha256', systemId).slice(0, 16), subfolder)
   }
 
   isUsed(): boolean {

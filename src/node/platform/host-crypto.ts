@@ -1,7 +1,16 @@
 /**
  * Node's cryptography, used synchronously. Public keys are 32 raw bytes; Node reads and writes them as JWK.
  */
-import * as nodeCrypto from 'node:crypto'
+import {
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  hash,
+  KeyObject,
+  randomBytes,
+  sign,
+  verify,
+} from 'node:crypto'
 import type { Crypto, Signer } from '../../platform/crypto.ts'
 
 const keyBytes = 32
@@ -10,45 +19,45 @@ const privateKeyPrefix = Buffer.from('302e020100300506032b657004220420', 'hex')
 
 export const hostCrypto: Crypto = {
   randomBytes(sizeBytes: number): Uint8Array {
-    return plain(nodeCrypto.randomBytes(sizeBytes))
+    return plain(randomBytes(sizeBytes))
   },
 
   sha256(bytes: Uint8Array): Uint8Array {
-    return plain(nodeCrypto.hash('sha256', bytes, 'buffer'))
+    return plain(hash('sha256', bytes, 'buffer'))
   },
 
   newSigner(): Signer {
-    return signerWith(nodeCrypto.generateKeyPairSync('ed25519').privateKey)
+    return signerWith(generateKeyPairSync('ed25519').privateKey)
   },
 
   signerOf(seed: Uint8Array): Signer {
     const key = Buffer.concat([privateKeyPrefix, seed])
-    return signerWith(nodeCrypto.createPrivateKey({ key, format: 'der', type: 'pkcs8' }))
+    return signerWith(createPrivateKey({ key, format: 'der', type: 'pkcs8' }))
   },
 
   verify(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
     if (publicKey.length !== keyBytes) return false
     try {
-      return nodeCrypto.verify(undefined, message, keyOf(publicKey), signature)
+      return verify(undefined, message, keyOf(publicKey), signature)
     } catch {
       return false
     }
   },
 }
 
-export function signerWith(privateKey: nodeCrypto.KeyObject): Signer {
+export function signerWith(privateKey: KeyObject): Signer {
   return {
-    publicKey: rawKey(nodeCrypto.createPublicKey(privateKey)),
-    sign: (message) => plain(nodeCrypto.sign(undefined, message, privateKey)),
+    publicKey: rawKey(createPublicKey(privateKey)),
+    sign: (message) => plain(sign(undefined, message, privateKey)),
   }
 }
 
-export function rawKey(key: nodeCrypto.KeyObject): Uint8Array {
+export function rawKey(key: KeyObject): Uint8Array {
   return plain(Buffer.from(key.export({ format: 'jwk' }).x ?? '', 'base64url'))
 }
 
-function keyOf(raw: Uint8Array): nodeCrypto.KeyObject {
-  return nodeCrypto.createPublicKey({
+function keyOf(raw: Uint8Array): KeyObject {
+  return createPublicKey({
     key: { kty: 'OKP', crv: 'Ed25519', x: Buffer.from(raw).toString('base64url') },
     format: 'jwk',
   })

@@ -7,7 +7,7 @@
  * Node loads a file by its real path. Deployments and pnpm change versions by moving a symbolic link and leave the old
  * files as they are, so the targets of links are checked too.
  */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs'
 import { attempt } from '../../base/thrown.ts'
 import { noDigest } from '../../platform/project.ts'
@@ -109,9 +109,9 @@ export function digestOf(path: string, lineEnds: 'lf' | 'crlf' | 'unchanged' = '
   try {
     const bytes = readFileSync(path)
     if (lineEnds === 'unchanged' || !sourceFile.test(path) || (lineEnds === 'lf' && !bytes.includes('\r\n')))
-      return nodeCrypto.hash('sha1', bytes)
+      return hash('sha1', bytes)
     const text = bytes.toString('latin1').replace(/\r?\n/g, lineEnds === 'lf' ? '\n' : '\r\n')
-    return nodeCrypto.hash('sha1', Buffer.from(text, 'latin1'))
+    return hash('sha1', Buffer.from(text, 'latin1'))
   } catch {
     return noDigest
   }

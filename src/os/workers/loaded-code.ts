@@ -5,7 +5,7 @@
  * module imports counts, however it is imported.
  */
 import { existsSync } from 'node:fs'
-import * as nodeModule from 'node:module'
+import { createRequire, registerHooks } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { FileDigests, ownPackage, packageFolder, representativeOf } from './file-digests.ts'
@@ -21,9 +21,9 @@ export class LoadedCode extends FileDigests {
   constructor(canChange = true) {
     super()
     if (!canChange) return
-    if (typeof nodeModule.registerHooks !== 'function')
+    if (typeof registerHooks !== 'function')
       throw new Error('This runtime has no module.registerHooks, which threads need. Use functions by name, or Node.')
-    nodeModule.registerHooks({
+    registerHooks({
       resolve: (specifier, context, next) => {
         const found = next(specifier, context)
         const parentUrl = context.parentURL ?? ''
@@ -60,6 +60,6 @@ function importedPath(specifier: string, parentUrl: string): string | undefined 
   if (!parentUrl.startsWith('file:') || packageFolder.test(parentUrl)) return undefined
   if (specifier.startsWith('.')) return join(fileURLToPath(parentUrl), '..', specifier)
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1)
-  const folders = nodeModule.createRequire(parentUrl).resolve.paths(specifier)
+  const folders = createRequire(parentUrl).resolve.paths(specifier)
   return folders?.map((folder) => join(folder, ...name)).find(existsSync)
 }

@@ -5,7 +5,7 @@
  * conditions of this process, and it looks into the project's packages where a deployment has copied them.
  */
 import { readdirSync } from 'node:fs'
-import * as nodeModule from 'node:module'
+import { isBuiltin, registerHooks } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { attempt } from '../../base/thrown.ts'
@@ -30,7 +30,7 @@ export function loadedFiles(module: string, digests: FileDigests): readonly stri
     if (!script.test(path)) continue
     const source = textOf(path)
     for (const specifier of specifiersIn(source)) {
-      if (nodeModule.isBuiltin(specifier) || ownPackage.test(specifier)) continue
+      if (isBuiltin(specifier) || ownPackage.test(specifier)) continue
       const read = fileOf(specifier, dirname(path), digests, represent)
       const isThere = read !== undefined && digests.of(read) !== noDigest
       // Node's resolver remembers where a link led, so it is not asked about a package that is installed.
@@ -65,7 +65,7 @@ class Resolver implements Disposable {
   #parentURL: string | undefined
   /** Bun and Deno may have no hooks. */
   readonly #hooks = attempt(() =>
-    nodeModule.registerHooks({
+    registerHooks({
       resolve: (specifier, context, next) => {
         const parentURL = context.parentURL === import.meta.url ? this.#parentURL : context.parentURL
         return next(specifier, { ...context, parentURL })

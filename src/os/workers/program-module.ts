@@ -11,7 +11,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { types } from 'node:util'
 import { functionUnknown, moduleFailed } from '../../base/module-errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { attempt, fieldOf } from '../../base/thrown.ts'
+import { fieldOf } from '../../base/thrown.ts'
 
 export type ProgramFunction = (...args: readonly unknown[]) => unknown
 type Exports = Readonly<Record<string, unknown>>
@@ -39,8 +39,7 @@ export class ProgramModule {
    */
   static async load(url: string): Promise<ProgramModule> {
     try {
-      const found = programModule(url)
-      return new ProgramModule(url, withCommonJs(found, (await import(found)) as Exports))
+      return new ProgramModule(url, (await import(programModule(url))) as Exports)
     } catch (error) {
       throw moduleFailed(url, error)
     }
@@ -91,17 +90,6 @@ export class ProgramModule {
   functionNames(matches = (value: unknown): boolean => typeof value === 'function'): string[] {
     return this.names().filter((name) => matches(this.#exported(name)))
   }
-}
-
-/** Node 22 exports `module.exports` only as `default`. The cache of `require` tells that from an ES module's default. */
-function withCommonJs(url: string, exports: Exports): Exports {
-  if (commonJs in exports || !('default' in exports)) return exports
-  const required = attempt(() => {
-    const require = createRequire(url)
-    return require.cache[require.resolve(fileURLToPath(url))]
-  })
-  if (required === undefined || required.exports !== exports['default']) return exports
-  return { __proto__: null, ...exports, [commonJs]: exports['default'] }
 }
 
 export function isClass(target: object): boolean {

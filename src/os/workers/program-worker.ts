@@ -14,7 +14,7 @@ import { leaveRemovedFolder } from '../working-folder.ts'
 import { heapLimitsOf, watchMemory } from './thread-memory.ts'
 
 /** Versions of Node that have the V8 flag that `prepare` sets. Others would print a warning about it. */
-const versionsWithFlag = /^v2[456]\./
+const versionsWithFlag = /^v26\./
 let isPrepared = false
 
 /** How a worker ended. */

@@ -4,7 +4,7 @@
  * Threads compare versions themselves, so they can start working without the pool's event loop. An entry combines a
  * hash of the path and a hash of the content in a single word; the first thread to write it determines the version.
  */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 
 /** Further files are not compared. An installed package counts as one file. */
 const filesComparedMax = 4_096
@@ -51,5 +51,5 @@ export class LoadedVersions {
 }
 
 function digitsOf(text: string, count: number): string {
-  return nodeCrypto.hash('sha1', text).slice(0, count)
+  return hash('sha1', text).slice(0, count)
 }

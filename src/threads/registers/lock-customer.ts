@@ -225,7 +225,7 @@ const privateWord = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_EL
  */
 function restBlocking(looks: number, deadline: number): boolean {
   if (looks < spinsMax) {
-    Atomics.pause?.()
+    Atomics.pause()
     return false
   }
   Atomics.wait(

@@ -12,9 +12,9 @@ import { compileCacheFolder } from '../../os/compile-cache.ts'
 import { ProgramWorker, type WorkerEnd } from '../../os/workers/program-worker.ts'
 
 const first = `
-import * as nodeModule from 'node:module'
+import { enableCompileCache } from 'node:module'
 import { workerData } from 'node:worker_threads'
-nodeModule.enableCompileCache(workerData.compileCache)
+enableCompileCache(workerData.compileCache)
 await import(workerData.main)`
 
 const entry = new URL(`data:text/javascript,${encodeURIComponent(first)}`)

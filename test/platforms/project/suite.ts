@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import * as fs from 'node:fs'
-import { basename, join as joinPath, resolve } from 'node:path'
+import { join as joinPath, resolve } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -20,7 +20,6 @@ import {
   step,
   type System,
 } from 'cardumen'
-import { connect } from 'cardumen/client'
 import { checkCrashes, testRun } from 'cardumen/testing'
 import { Probe } from './fixtures/service.ts'
 
@@ -28,13 +27,6 @@ type Work = typeof import('./fixtures/work.ts')
 
 const isWindows = process.platform === 'win32'
 const onWindows = { skip: !isWindows && 'only Windows' }
-/** It is set on a Node that is too old for SQLite. Each home then has a schema there. */
-const database = process.env['SUITE_DATABASE']
-const onSqlite = { skip: database !== undefined && 'only SQLite' }
-const onPostgres = { skip: database === undefined && 'only PostgreSQL' }
-const withThreads = { skip: process.version.startsWith('v22.') && 'only from Node 24' }
-/** Node 24.0 prints this for every program in TypeScript. */
-const strippingWarning = /^.*ExperimentalWarning: Type Stripping.*\n(?:\(Use .*\n)?/gm
 const waitMsMax = 90_000
 const fixture = (name: string): URL => new URL(`./fixtures/${name}.ts`, import.meta.url)
 
@@ -43,21 +35,12 @@ interface Outcome {
   readonly text: string
 }
 
-function at(home: string): { readonly home: string; readonly engine: string } {
-  return { home, engine: database === undefined ? '' : `${database}?schema=${basename(home).replace(/\W/g, '')}` }
-}
-
-/** On PostgreSQL, the name of this folder comes from the URL. */
-function stateIn(home: string): string {
-  return joinPath(home, fs.readdirSync(home).find((name) => fs.existsSync(joinPath(home, name, 'daemons'))) ?? '')
-}
-
 function node(home: string, ...args: readonly string[]): Promise<Outcome> {
-  const env = { ...process.env, CARDUMEN_HOME: resolve(home), CARDUMEN_ENGINE: at(home).engine || undefined }
+  const env = { ...process.env, CARDUMEN_HOME: resolve(home), CARDUMEN_ENGINE: undefined }
   const options = { env, timeout: waitMsMax }
   return new Promise((settle) => {
     execFile(process.execPath, args, options, (error, out, errors) =>
-      settle({ isOk: error === null, text: out + errors.replace(strippingWarning, '') }),
+      settle({ isOk: error === null, text: out + errors }),
     )
   })
 }
@@ -119,7 +102,7 @@ describe('a system with a daemon', () => {
   const daemonPid = (): number => system.members().find(({ id }) => id === daemon)?.pid ?? 0
   before(async () => {
     await up()
-    system = await join(at(home))
+    system = await join({ home })
   })
   after(async () => {
     await system.close()
@@ -128,11 +111,11 @@ describe('a system with a daemon', () => {
 
   it('runs a job there, through no TCP port', async () => {
     assert.equal(await system.import<Work>(fixture('work')).where(), daemonPid())
-    if (database === undefined) assert.ok(!process.getActiveResourcesInfo().includes('TCPSocketWrap'))
+    assert.ok(!process.getActiveResourcesInfo().includes('TCPSocketWrap'))
   })
 
   it('notices the commit of another member', async (test) => {
-    await using other = await join(at(home))
+    await using other = await join({ home })
     const from = await other.internals.member.engine.put('before-bell', new Uint8Array(1))
     const commits = other.internals.member.engine.watch('bell/', { from })[Symbol.asyncIterator]()
     const delaysMs: number[] = []
@@ -183,7 +166,7 @@ describe('a system with a daemon', () => {
     const pid = daemonPid()
     await cardumen('kill', daemon, '--member')
     await until('the daemon has ended', () => !isAlive(pid))
-    assert.match(fs.readFileSync(joinPath(stateIn(home), `logs/${daemon}.log`), 'utf8'), /leaving: SIGTERM/)
+    assert.match(fs.readFileSync(joinPath(home, `logs/${daemon}.log`), 'utf8'), /leaving: SIGTERM/)
     await up()
   })
 
@@ -202,7 +185,7 @@ describe('the record of a daemon that has crashed', () => {
   it('does not make down end the process that now has its number', async () => {
     const { cardumen } = commandsIn('crashed')
     await cardumen('up', '--members', '1', '--threads', '1')
-    const folder = joinPath(stateIn('crashed'), 'daemons')
+    const folder = joinPath('crashed', 'daemons')
     const file = fs.readdirSync(folder).find((name) => name.endsWith('.json')) ?? ''
     const record = fs.readFileSync(joinPath(folder, file), 'utf8')
     const { pid } = JSON.parse(record) as { pid: number }
@@ -225,14 +208,14 @@ describe('a durable run', () => {
       fs.writeFileSync(joinPath(name, 'flows/work.ts'), text)
       return joinPath(name, '.cardumen')
     }
-    const first = await join(at(project('first', source.replaceAll('\n', '\r\n'))))
+    const first = await join({ home: project('first', source.replaceAll('\n', '\r\n')) })
     await first.import<Work>(pathToFileURL('first/flows/work.ts')).nap.with({ key: 'nap' }).start()
     await first.close()
     const home = project('second', source)
-    if (database === undefined) fs.renameSync('first/.cardumen', home)
+    fs.renameSync('first/.cardumen', home)
     fs.rmSync('first', { recursive: true })
     assert.match(await commandsIn(home).cardumen('work', 'runs', 'nap', '--json'), /"\.\/flows\/work\.ts"/)
-    await using second = await join(at(home))
+    await using second = await join({ home })
     await second.offerRun({ threads: 1 })
     assert.equal(await second.runs.get('nap').result({ timeoutMs: waitMsMax }), 'awake')
   })
@@ -244,7 +227,7 @@ describe('stored names', () => {
   it('are written by get only inside its target, and never over each other', async () => {
     const names = ['..\\escaped.txt', 'NUL', 'README', 'Readme', 'cafe\u0301', 'caf\u00e9', 'plain']
     {
-      await using system = await join(at('files'))
+      await using system = await join({ home: 'files' })
       for (const name of names) await system.files.put(`/d/${name}`, name, { parents: true })
     }
     const { isOk, text } = await attempt('get', '-r', '/d', 'got')
@@ -279,38 +262,14 @@ describe('a work', () => {
     await checkCrashes(sums.add, [[1, 2]])
   })
 
-  it('is started by cardumen/client', onPostgres, async () => {
-    await using system = await join(at('sums'))
-    await system.serve(sums)
-    await using client = connect({ engine: at('sums').engine })
-    const run = await client.open(sums).add.start([1, 2])
-    assert.deepEqual(await run.result({ timeoutMs: waitMsMax }), [6, true])
-  })
-
   it('can be a CommonJS module', async () => {
     fs.writeFileSync('double.cjs', 'module.exports = { double: (number) => 2 * number }')
-    await using system = await join(at('sums'))
+    await using system = await join({ home: 'sums' })
     assert.equal(await system.import<{ double(number: number): number }>(pathToFileURL('double.cjs')).double(2), 4)
   })
 })
 
-describe('a Node that is too old for SQLite', onPostgres, () => {
-  const message = /SQLite.* needs Node 26 or later.*this is Node/
-
-  it('says so at a join, and writes nothing', async () => {
-    await assert.rejects(join({ home: 'refused' }), { code: 'engine-failed', message, hint: /CARDUMEN_ENGINE/ })
-    assert.ok(!fs.existsSync('refused'))
-  })
-
-  it('passes the doctor on PostgreSQL, and refuses a backup', async () => {
-    const { attempt, cardumen } = commandsIn('old')
-    await using _system = await join(at('old'))
-    assert.match(await cardumen('doctor'), /backups need Node 26/)
-    assert.match((await attempt('backup', 'old.db')).text, message)
-  })
-})
-
-describe('a backup', onSqlite, () => {
+describe('a backup', () => {
   it('is restored over an existing state', async () => {
     const { cardumen } = commandsIn('restored')
     await (await join({ home: 'restored' })).close()
@@ -322,7 +281,7 @@ describe('a backup', onSqlite, () => {
   })
 })
 
-describe('cardumen/threads', withThreads, () => {
+describe('cardumen/threads', () => {
   it('shares a lock with a process, and reports to cardumen threads', async () => {
     const { Lock, Process } = await import('cardumen/threads')
     const elsewhere = new Process<number>(fixture('work'), 'holdElsewhere', { args: [new Lock({ name: 'shared' })] })
@@ -332,7 +291,7 @@ describe('cardumen/threads', withThreads, () => {
   })
 })
 
-describe('the lab', onSqlite, () => {
+describe('the lab', () => {
   it('runs an algorithm between real processes', async () => {
     assert.match(await commandsIn('lab').cardumen('lab', 'bully', '--members', '2'), /bully/i)
   })

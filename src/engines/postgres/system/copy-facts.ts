@@ -1,5 +1,5 @@
 /** What tells a database from its copies. A copy has all rows of the original, so these facts come from the server. */
-import * as nodeCrypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { LeaseId } from '../../../platform/engine.ts'
 import type { DatabaseIdentity } from '../../../platform/object-store.ts'
 import type { Database } from '../connection/database.ts'
@@ -39,7 +39,7 @@ export function identityReader(database: Database): () => Promise<DatabaseIdenti
     // A physical copy differs from its original in nothing but its address.
     const label = database.address.label.replace(/\/\/[^@]*@/, '//')
     const { facts } = cluster
-    const placeOf = (text: string): string => nodeCrypto.hash('sha256', [label, text, ...facts].join('\n')).slice(0, 32)
+    const placeOf = (text: string): string => hash('sha256', [label, text, ...facts].join('\n')).slice(0, 32)
     const outline = placeOf(location)
     const place = directory === null ? outline : placeOf(`${location} ${directory}`)
     return { start, place, outline, label, isFirstStart: is_first }

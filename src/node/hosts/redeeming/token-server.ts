@@ -1,5 +1,5 @@
 /** The agent's side of `redeeming-messages.ts`. Strangers can connect to it, so their number, time and bytes are bounded. */
-import * as nodeCrypto from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
@@ -75,7 +75,7 @@ export class TokenServer implements Disposable {
   async #redeem(socket: TLSSocket, request: MessageOf<typeof requestSchema>): Promise<string> {
     const { id } = request
     const refused = (why: string): CardumenError => new CardumenError('token-refused', `The token ${id} ${why}.`)
-    const redeemer = nodeCrypto.hash('sha256', `${id} ${request.attempt}`)
+    const redeemer = hash('sha256', `${id} ${request.attempt}`)
     checkHostLocation(request)
     for (let round = 0; round < roundsMax; round++) {
       const row = await tokenRows.get(this.#engine, id)
@@ -98,8 +98,5 @@ export class TokenServer implements Disposable {
 }
 
 function isSameSecret(left: string, right: string): boolean {
-  return nodeCrypto.timingSafeEqual(
-    nodeCrypto.hash('sha256', left, 'buffer'),
-    nodeCrypto.hash('sha256', right, 'buffer'),
-  )
+  return timingSafeEqual(hash('sha256', left, 'buffer'), hash('sha256', right, 'buffer'))
 }
