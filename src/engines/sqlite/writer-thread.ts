@@ -301,7 +301,8 @@ async function main(port: MessagePort, { folder, openWaitMs }: WriterData): Prom
     }
     new WriterThread(port, state, files)
     // Saves the next processes compiling this thread's code again. Does nothing if the compile cache is off; Deno has none.
-    flushCompileCache()
+    // Deno has no such function.
+    flushCompileCache?.()
   } catch (error) {
     port.postMessage({ kind: 'failed', failure: openFailureOf(error, files.database) } satisfies Report)
     closePort(port)

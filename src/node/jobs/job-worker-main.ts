@@ -332,7 +332,8 @@ function load(url: string): Promise<ProgramModule> {
     await lookForTracer()
     loaded.set(url, module)
     // Node writes the cache only when a thread ends, which is too late for the threads that start next.
-    flushCompileCache()
+    // Deno has no such function.
+    flushCompileCache?.()
     send(parcel(0, fromWorker.module, toUtf8(url)))
     return module
   })
