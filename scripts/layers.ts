@@ -111,7 +111,7 @@ export const entryPoints: Layer = {
   folder: 'src/',
   isPure: false,
   mayImport: layers.map(({ name }) => name),
-  packages: [...schema, 'commander'],
+  packages: [...schema, 'commander', 'RUN-npm-run-setup-IN-YOUR-CLONE-OF-CARDUMEN'],
 }
 
 /** What runs in a browser. It may take types from the entry points; its bundler refuses code that needs Node. */

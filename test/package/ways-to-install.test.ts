@@ -1,16 +1,17 @@
 /**
- * The other ways to install the package, from a repository and from a folder: they give what the tarball gives.
+ * The other ways to install the package, from a repository and from a folder: with npm 11 and 12, they give what the tarball gives.
  *
  * The repository is a copy of this checkout, since npm clones what is committed and this may not be.
  */
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
+import { exec, execFileSync, spawnSync } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
 import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
@@ -40,44 +41,77 @@ const compilerOptions = {
 const folder = temporaryFolder().path
 after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }))
 
-describe('npm install git+file://…', slow, () => {
-  const project = projectFolder('from-git')
-  let tarball = ''
+const manual = readFileSync(join(root, 'docs/tutorials/install.md'), 'utf8')
+const commandFor = (row: string): string =>
+  new RegExp(`^\\| ${row} \\| \`(npm .*?)\` \\|`, 'm').exec(manual)?.[1] ?? assert.fail(row)
 
-  before(async () => {
-    tarball = await makePackage()
-    await runNpm(project, ['install', `git+${pathToFileURL(repository()).href}`])
-  }, installing)
+for (const npmVersion of ['11', '12'])
+  describe(`npm ${npmVersion}`, slow, () => {
+    const parent = join(folder, `npm-${npmVersion}`)
+    const clone = join(parent, 'cardumen')
 
-  it('gives the files of the tarball', () => {
-    const packed = join(folder, 'packed')
-    mkdirSync(packed)
-    execFileSync('tar', ['xzf', tarball, '-C', packed])
-    const folders = [join(packed, 'package'), join(project, 'node_modules', 'cardumen')]
-    const manifests = folders.map((each) => {
-      const text = readFileSync(join(each, 'package.json'), 'utf8')
-      // The two clones have different remotes.
-      return { ...(JSON.parse(text) as object), repository: undefined }
+    /** Runs a line as a reader would: this npm is on the path, and no outer npm has left its variables. */
+    async function follow(project: string, line: string): Promise<void> {
+      const own = Object.entries(process.env).filter(([name]) => !/^npm_(?!config_registry)|^INIT_CWD$/.test(name))
+      const PATH = `${join(parent, 'npm', 'node_modules', '.bin')}${delimiter}${process.env['PATH']}`
+      const env = { ...Object.fromEntries(own), PATH, npm_config_audit: 'false', npm_config_prefer_offline: 'true' }
+      await promisify(exec)(line, { cwd: project, env, timeout: installing.timeout })
+    }
+
+    before(async () => {
+      await runNpm(projectFolder(join(parent, 'npm')), ['install', '--no-audit', `npm@${npmVersion}`])
+      copyRepository(clone)
+    }, installing)
+
+    it('says what to do for a link to a clone that is not set up', installing, async () => {
+      const project = projectFolder(join(parent, 'early'))
+      // npm 12 skips `prepare` by itself.
+      await follow(project, `npm install ../cardumen ${npmVersion === '11' ? '--ignore-scripts' : ''}`)
+      const { status, stderr } = run(project, ['program.ts'])
+      assert.equal(status, 1)
+      assert.match(stderr, /Cannot find package 'RUN-npm-run-setup-IN-YOUR-CLONE-OF-CARDUMEN'/)
     })
-    assert.deepEqual(manifests[1], manifests[0])
-    const [inTarball = [], fromGit = []] = folders.map(filesIn)
-    assert.ok(inTarball.length > 100)
-    assert.deepEqual(fromGit, inTarball)
+
+    describe("with the README's link to a fresh clone", () => {
+      const project = projectFolder(join(parent, 'linked'))
+      before(async () => {
+        const [, command = ''] = /^```sh install\n(.*)\n```$/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? []
+        assert.equal(command, commandFor('a clone'))
+        assert.ok(!existsSync(join(clone, 'node_modules')))
+        await follow(project, command)
+      }, installing)
+
+      checkProject(project)
+    })
+
+    describe("with the manual's command for a repository", () => {
+      const project = projectFolder(join(parent, 'from-git'))
+      let tarball = ''
+
+      before(async () => {
+        tarball = await makePackage()
+        await follow(project, commandFor('a repository').replace('https://…', pathToFileURL(clone).href))
+      }, installing)
+
+      it('gives the files of the tarball', () => {
+        const packed = join(parent, 'packed')
+        mkdirSync(packed)
+        execFileSync('tar', ['xzf', tarball, '-C', packed])
+        const folders = [join(packed, 'package'), join(project, 'node_modules', 'cardumen')]
+        const manifests = folders.map((each) => {
+          const text = readFileSync(join(each, 'package.json'), 'utf8')
+          // The two clones have different remotes.
+          return { ...(JSON.parse(text) as object), repository: undefined }
+        })
+        assert.deepEqual(manifests[1], manifests[0])
+        const [inTarball = [], fromGit = []] = folders.map(filesIn)
+        assert.ok(inTarball.length > 100)
+        assert.deepEqual(fromGit, inTarball)
+      })
+
+      checkProject(project)
+    })
   })
-
-  checkProject(project)
-})
-
-describe('npm install ../cardumen', slow, () => {
-  const project = projectFolder('linked')
-  before(async () => {
-    const [, command = ''] = /^```sh install\n(.*)\n```$/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? []
-    assert.equal(command, 'npm install ../cardumen')
-    await runNpm(project, ['install', root])
-  }, installing)
-
-  checkProject(project)
-})
 
 function checkProject(project: string): void {
   it('runs a program, and has types for it', () => {
@@ -99,10 +133,9 @@ function checkProject(project: string): void {
   })
 }
 
-function projectFolder(name: string): string {
-  const project = join(folder, name)
-  mkdirSync(project)
-  writeFileSync(join(project, 'package.json'), JSON.stringify({ name, private: true, type: 'module' }))
+function projectFolder(project: string): string {
+  mkdirSync(project, { recursive: true })
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ name: 'app', private: true, type: 'module' }))
   writeFileSync(join(project, 'program.ts'), program)
   writeFileSync(join(project, 'wrong.ts'), wrong)
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['program.ts', 'wrong.ts'] }))
@@ -118,8 +151,7 @@ function filesIn(parent: string): readonly string[] {
 }
 
 /** What `git clone` would give after a commit of all that is here. */
-function repository(): string {
-  const copy = join(folder, 'cardumen')
+function copyRepository(copy: string): void {
   const listed = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { cwd: root, encoding: 'utf8' })
   for (const path of listed.split('\n').filter((each) => existsSync(join(root, each)) && each !== '')) {
     mkdirSync(dirname(join(copy, path)), { recursive: true })
@@ -132,7 +164,6 @@ function repository(): string {
     [...author, 'commit', '-qm', 'All'],
   ])
     execFileSync('git', list, { cwd: copy })
-  return copy
 }
 
 function run(cwd: string, list: readonly string[]): { status: number | null; stdout: string; stderr: string } {
