@@ -32,7 +32,9 @@ describe("the README's first program", slow.skip === false ? isLinuxX64 : slow, 
 
   /** Returns the output of a script that stops at its first failure. */
   function follow(project: string, runtime: string, script: string, variables: object = {}): string {
-    const own = Object.entries(process.env).filter(([name]) => !/^npm_(?!config_registry)|^(?:INIT_CWD|NODE_OPTIONS)$/.test(name))
+    const own = Object.entries(process.env).filter(
+      ([name]) => !/^npm_(?!config_registry)|^(?:INIT_CWD|NODE_OPTIONS)$/.test(name),
+    )
     const PATH = `${dirname(runtime)}${delimiter}${process.env['PATH']}`
     const env = { ...Object.fromEntries(own), PATH, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1', ...variables }
     rmSync(join(project, '.cardumen'), { recursive: true, force: true })
