@@ -284,23 +284,28 @@ function lazyBuiltins(names: readonly string[]): Plugin {
   }
 }
 
+const growingBuiltin = /'node:(crypto|fs|http2|module|zlib)'/
+
 /**
- * Imports these modules whole, and reads each name where it is used. An older Node would fail to link an import of a name that it
+ * Imports those modules whole, and reads each name where it is used. An older Node would fail to link an import of a name that it
  * lacks, before `src/check-node.ts` can say which Node to install.
  */
-const growingBuiltin = /^import \{([^}]*)\} from 'node:(crypto|fs|http2|module|zlib)'$/gm
-
 const wholeBuiltins: Plugin = {
   name: 'whole-builtins',
   transform: {
-    filter: { code: new RegExp(growingBuiltin.source, 'm') },
+    filter: { code: growingBuiltin },
     handler(code, id) {
       const define: Record<string, string> = {}
-      const text = code.replace(growingBuiltin, (_, list: string, builtin: string) => {
-        for (const [, name = '', local = name] of list.matchAll(/(?:^|,)\s*(?!type )(\w+)(?: as (\w+))?/g))
-          define[local] = `node_${builtin}.${name}`
-        return `import * as node_${builtin} from 'node:${builtin}'`
-      })
+      let text = code
+      for (const node of this.parse(code, { lang: 'ts' }).body.toReversed()) {
+        if (node.type !== 'ImportDeclaration' || node.importKind === 'type') continue
+        const builtin = growingBuiltin.exec(node.source.raw ?? '')?.[1]
+        const names = node.specifiers.filter((each) => each.type === 'ImportSpecifier')
+        if (builtin === undefined || names.length < node.specifiers.length) continue
+        for (const { local, imported } of names)
+          define[local.name] = `node_${builtin}.${code.slice(imported.start, imported.end)}`
+        text = `${text.slice(0, node.start)}import * as node_${builtin} from 'node:${builtin}'${text.slice(node.end)}`
+      }
       const result = transformSync(id, text, { define, typescript: { onlyRemoveTypeImports: true } })
       return result.errors.length === 0 ? result.code : this.error(result.errors[0]?.message ?? '')
     },
