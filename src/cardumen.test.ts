@@ -1,4 +1,4 @@
-/** The public names: deprecated ones do what their successors do, and logged objects show no internals. */
+/** The public names: those that differ on the wire work, and logged objects show no internals. */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { after, before, describe, it } from 'node:test'
@@ -20,47 +20,20 @@ describe('the entry point cardumen', () => {
     await rm(home, { recursive: true, force: true })
   })
 
-  it('reads the directory by the old names too', async () => {
-    const { directory } = system
-    await directory.create('/shared')
-    assert.deepEqual(await directory.getmasks('/shared'), await directory.getMasks('/shared'))
-    const paths = ['/shared', '/absent']
-    assert.deepEqual(await directory.setlookup(paths), await directory.lookupMany(paths))
-  })
-
-  it('makes the same capability with expiresAt as with expiresAtMs, and applies the earlier of both', () => {
-    const { capability } = system.directory
-    assert.ok(capability.restrict({ expiresAt: 5 }).equals(capability.restrict({ expiresAtMs: 5 })))
-    assert.equal(capability.restrict({ expiresAt: 5, expiresAtMs: 9 }).expiresAtMs, 5)
-    assert.equal(capability.restrict({ expiresAt: 9, expiresAtMs: 5 }).expiresAtMs, 5)
-  })
-
   it('sends getParams and setParams under the names that stored restrictions contain', async () => {
     let value: ParameterValue = 0
     const size: Parameter = { type: 'number', description: '', get: () => value, set: (_, to) => void (value = to) }
     await using served = await system.serve(Probe, { look: () => {} }, { objects: { parameters: { size } } })
     const client = system.standard(served.capability.restrict({ operations: ['std.getparams', 'std.setparams'] }))
     await client.setParams({ size: 1 })
-    assert.equal((await client.getparams())['size']?.value, 1)
-    await client.setparams({ size: 2 })
-    assert.equal((await client.getParams())['size']?.value, 2)
+    assert.equal((await client.getParams())['size']?.value, 1)
   })
 
-  it('reports a member that leaves to onMemberLeft and to onMemberParted', async () => {
-    const heard = (['onMemberLeft', 'onMemberParted'] as const).map(
-      (name) => new Promise((resolve) => system[name](({ id }) => resolve(id))),
-    )
-    await (await join({ home, name: 'guest' })).close()
-    assert.deepEqual(await Promise.all(heard), ['guest', 'guest'])
+  it('limits the memory of jobs with memoryMegabytesMax', slow, async () => {
+    await using _offer = await system.offerRun({ threads: 1, memoryMegabytesMax: 48 })
+    const jobs = system.import<{ fill(): void }>(new URL('./services/fixtures/fill-memory.ts', import.meta.url))
+    await assert.rejects(jobs.fill(), { code: 'worker-exited', message: /48 MB/ })
   })
-
-  for (const option of ['memoryMegabytesMax', 'heapMegabytesMax']) {
-    it(`limits the memory of jobs with ${option}`, slow, async () => {
-      await using _offer = await system.offerRun({ threads: 1, [option]: 48 })
-      const jobs = system.import<{ fill(): void }>(new URL('./services/fixtures/fill-memory.ts', import.meta.url))
-      await assert.rejects(jobs.fill(), { code: 'worker-exited', message: /48 MB/ })
-    })
-  }
 
   it('gives a system a clock, random numbers, and a sleep that ends when its signal aborts', async () => {
     const startedAt = system.clock.now()

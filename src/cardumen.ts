@@ -6,13 +6,13 @@
 import './check-node.ts'
 
 export { type DaemonInfo, up, type UpOptions } from './node/daemons/up.ts'
-export { down, type Downed, type DownOptions, type StoppedDaemon } from './node/daemons/down.ts'
+export { down, type DownOptions, type StoppedDaemon } from './node/daemons/down.ts'
 export { lend } from './node/lending/lend.ts'
 export type { LendOptions } from './node/lending/lender.ts'
 export type { Lending } from './services/members/lend-while-idle.ts'
 export type { SqlDatabase, TransactionOf } from './platform/sql-libraries.ts'
 export type { Password } from './engines/shared-password.ts'
-export type { FleetOptions, SystemLocation } from './node/local/state-folder.ts'
+export type { SystemLocation } from './node/local/state-folder.ts'
 export { type CloseExportOptions, type ExportedFolder, exportFolder } from './node/export/export-folder.ts'
 export {
   attachConnection,

@@ -9,7 +9,7 @@
  */
 import './check-node.ts'
 import { CardumenError } from './base/cardumen-error.ts'
-import { warnOfUnknownOptions } from './base/option-checks.ts'
+import { checkOptionNames } from './base/option-checks.ts'
 import { type SearchOptions, simulateScenario } from './simulator/node/simulate-scenario.ts'
 import { memberScenario } from './simulator/members/member-scenario.ts'
 import type { Director, MemberScenarioOptions, SimulationWorld } from './simulator/members/world.ts'
@@ -20,12 +20,10 @@ import type { Totals } from './simulator/search/seeds.ts'
 export interface SimulateOptions extends Omit<MemberScenarioOptions, 'name'>, SearchOptions {
   /** The simulation's name in messages and file names; default `simulation`. */
   readonly name?: string
-  /** @deprecated Use `durationMs`. */
-  readonly duration?: number
 }
 
 const optionNames = [
-  ...(['name', 'about', 'members', 'membersMin', 'hosts', 'sites', 'duration', 'durationMs', 'network'] as const),
+  ...(['name', 'about', 'members', 'membersMin', 'hosts', 'sites', 'durationMs', 'network'] as const),
   'rejoin',
   'tags',
   ...(['faultKinds', 'program', 'modules', 'programs', 'reaches'] as const),
@@ -48,9 +46,9 @@ export function defineScenario(options: SimulateOptions, director: Director<Simu
       'option-invalid',
       'A simulation needs an options object, and a function that acts on its world.',
     )
-  warnOfUnknownOptions('A simulation', options, optionNames)
-  const { name = 'simulation', duration, ...rest } = options
-  return memberScenario({ ...rest, name, ...(duration !== undefined && { durationMs: duration }) }, director)
+  checkOptionNames('A simulation', options, optionNames)
+  const { name = 'simulation' } = options
+  return memberScenario({ ...options, name }, director)
 }
 
 // Simulations of whole members.
@@ -89,7 +87,7 @@ export { type Reading, Sensor, type SensorOptions } from './simulator/devices/se
 // Histories from any source, and the checkers for them.
 export { models } from './simulator/checkers/models/model-named.ts'
 export { pairEvents, readHistory, type HistoryEvent } from './simulator/checkers/read-history.ts'
-export { HistoryRecorder, type Asked, type Completion, type Invocation } from './simulator/checkers/history-recorder.ts'
+export { HistoryRecorder, type Completion, type Invocation } from './simulator/checkers/history-recorder.ts'
 export type { Json } from './simulator/checkers/history-values.ts'
 export type { Model, ModelName } from './simulator/checkers/models/sequential-model.ts'
 export type { Operation } from './simulator/checkers/history-operation.ts'
@@ -124,7 +122,7 @@ export { address, incarnation, memberId, memberOf } from './base/identifiers.ts'
 export type { Address, Incarnation, Instant, MemberId } from './base/identifiers.ts'
 export { seededRandom, type Random } from './base/random.ts'
 export { MachineWorld } from './simulator/machines/machine-world.ts'
-export type { MachineWorldOptions, Sight, WorldCounts, WorldEvent } from './simulator/machines/machine-world-options.ts'
+export type { MachineWorldOptions, WorldCounts, WorldEvent } from './simulator/machines/machine-world-options.ts'
 export { explore, type ExploreOptions } from './simulator/explorer/explore.ts'
 export type {
   AnyModel,

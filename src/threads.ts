@@ -113,7 +113,7 @@ export { SharedRegisters } from './threads/registers/shared-registers.ts'
 // Scheduling.
 export { CooperativeScheduler } from './threads/scheduling/cooperative-scheduler.ts'
 export type { ScheduledWork, WorkOptions } from './threads/scheduling/cooperative-scheduler.ts'
-export type { AsyncWork, GeneratorWork, Turn, WorkTurn } from './threads/scheduling/scheduled-job.ts'
+export type { AsyncWork, GeneratorWork, WorkTurn } from './threads/scheduling/scheduled-job.ts'
 export type { RuleOptions } from './threads/scheduling/rule-driver.ts'
 export { drawSchedule } from './threads/scheduling/draw-schedule.ts'
 export { processPriority, setPriority } from './threads/scheduling/nice.ts'

@@ -57,7 +57,7 @@ function measureStarts(effort: Effort, progress: Progress): Promise<Rounds<numbe
     'a Process': () => {
       const one = new Process(partners, 'nothing')
       one.start()
-      return one.join()
+      return one.joinAsync()
     },
   }
   return interleave(Object.keys(starts), effort.rounds, progress, async (name) => {
@@ -119,7 +119,7 @@ async function measureLocks(effort: Effort, folder: string, progress: Progress):
 function inProcess(functionName: string, lock: Lock | FileLock | BakeryLock): Promise<number> {
   const one = new Process<number>(partners, functionName, { args: [lock, LOCK_ROUNDS] })
   one.start()
-  return one.join()
+  return one.joinAsync()
 }
 
 function wayRows(rounds: Rounds<Sample>, name: string): Row[] {

@@ -142,7 +142,7 @@ async function openSemaphores(): Promise<Line> {
 function partner(functionName: string, ...args: unknown[]): Process {
   const other = new Process(partners, functionName, { args })
   other.start()
-  other.join().catch(() => undefined)
+  other.joinAsync().catch(() => undefined)
   return other
 }
 

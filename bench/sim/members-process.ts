@@ -60,9 +60,9 @@ const methods = {
   },
 }
 
-function optionsOf(duration: number) {
+function optionsOf(durationMs: number) {
   return {
-    ...{ members: MEMBERS, duration },
+    ...{ members: MEMBERS, durationMs },
     program: async (system: Parameters<NonNullable<Parameters<typeof simulate>[0]['program']>>[0]) => {
       await system.serve(EchoService, { say: ({ n }) => ({ n: n + 1 }) }, { name: 'echo' })
     },

@@ -1,8 +1,8 @@
 /**
- * Run-time checks of options and arguments, for programs without type checking. Each throws `option-invalid`. Where a
- * release has accepted a doubtful value or a misspelt option, there is only a warning.
+ * Run-time checks of options and arguments, for programs without type checking. Each throws `option-invalid`. A value
+ * that is valid but probably not meant gets a warning.
  */
-import { CardumenError, invalidOption, literalOf } from './cardumen-error.ts'
+import { CardumenError, invalidOption } from './cardumen-error.ts'
 import { safeLine } from './safe-text.ts'
 
 /** Absent in a browser. A warning has no effect on the program, so it leaves a simulation deterministic. */
@@ -11,6 +11,7 @@ declare const process: { emitWarning?(text: string, options: object): void } | u
 /** Names may be computed, so the memory of warnings needs a bound. */
 const warningsMax = 256
 const warned = new Set<string>()
+const shownCharactersMax = 64
 
 /** As instants, these are in 2020 and 2065. Durations of 50 and 100 years, which stand for "never", lie outside. */
 const presentMsMin = 1.6e12
@@ -28,8 +29,6 @@ export interface NumberRule {
   readonly most?: number
   readonly excludesLeast?: boolean
   readonly allowsInfinity?: boolean
-  /** An earlier release accepted "5" for 5 here, so such a value gets a warning instead of an error. */
-  readonly coerces?: boolean
 }
 
 const anyDuration: NumberRule = { kind: 'duration', allowsInfinity: true }
@@ -48,28 +47,30 @@ type Complete<Options, Names extends readonly string[]> = [Exclude<keyof Options
   ? unknown
   : { readonly missing: Exclude<keyof Options & string, Names[number]> }
 
-/** @throws CardumenError `option-invalid`. */
-export function checkOptionNames(subject: string, options: unknown, names: readonly string[]): void {
+/**
+ * Refuses an unknown option, unless its value is undefined. Call it before the function has any effect.
+ * @param hints - advice for unknown names that resemble no option.
+ * @throws CardumenError `option-invalid`.
+ */
+export function checkOptionNames<Options, const Names extends readonly string[]>(
+  subject: string,
+  options: Options,
+  names: Names & Complete<NonNullable<Options>, Names>,
+  hints?: ReadonlyMap<string, string>,
+): void {
   if (typeof options !== 'object' || options === null)
     throw invalidOption(`The last argument of ${subject}`, options, 'an object with options')
-  const unknown = Object.keys(options).find((name) => !names.includes(name))
+  const unknown = unknownOptionIn(options, names)
   if (unknown === undefined) return
-  const message = `${subject} has no option "${unknown}"; use ${names.join(', ')}.`
-  throw new CardumenError('option-invalid', message, { hint: guessFor(unknown, names) })
+  const message = `${subject} has no option "${unknown.slice(0, shownCharactersMax)}"; use ${names.join(', ')}.`
+  throw new CardumenError('option-invalid', message, { hint: hints?.get(unknown) ?? guessFor(unknown, names) })
 }
 
-/** Warns once of each unknown option. For functions that were released without a check: refusing would break programs. */
-export function warnOfUnknownOptions<Options extends object, const Names extends readonly string[]>(
-  subject: string,
-  options: Options | undefined,
-  names: Names & Complete<Options, Names>,
-): void {
-  if (typeof options !== 'object') return
-  for (const name in options) {
-    if (names.includes(name) || options[name] === undefined) continue
-    const text = `${subject} has no option "${name}", and ignores it.`
-    warnOnce('CARDUMEN_UNKNOWN_OPTION', text, () => guessFor(name, names) ?? `Its options are ${names.join(', ')}.`)
-  }
+/** Every call of a service comes here, so this allocates nothing. */
+export function unknownOptionIn(options: object, names: readonly string[]): string | undefined {
+  for (const name in options)
+    if (!names.includes(name) && Object.hasOwn(options, name) && Reflect.get(options, name) !== undefined) return name
+  return undefined
 }
 
 /** A sentence for each key of a file of settings that its reader ignores. It never quotes a value. */
@@ -91,8 +92,8 @@ export function warn(code: string, text: string): void {
 }
 
 /** A name is near if it differs in at most a third of its letters, or if one contains the other, as `timeoutMs` does `timeout`. */
-function guessFor(given: string, names: readonly string[]): string | undefined {
-  const typed = given.slice(0, 64).toLowerCase()
+export function guessFor(given: string, names: readonly string[]): string | undefined {
+  const typed = given.slice(0, shownCharactersMax).toLowerCase()
   const near = names
     .map((name) => ({ name, lower: name.toLowerCase(), distance: editDistance(typed, name.toLowerCase()) }))
     .filter(
@@ -118,22 +119,16 @@ export function editDistance(left: string, right: string): number {
   return above[right.length] ?? 0
 }
 
-/** The check of every time and count. Returns the number that the value stands for. */
+/** The check of every time and count. */
 export function checkNumber(name: string, value: unknown, rule: NumberRule, invalid: Refusal = invalidOption): number {
-  const number = rule.coerces === true ? Number(value) : value
-  if (!fits(number, rule)) throw invalid(name, value, expectationOf(rule))
-  if (number === value) warnOfMagnitude(name, number, rule)
-  else warnOfNumber(name, value, rule)
-  return number
+  if (!fits(value, rule)) throw invalid(name, value, expectationOf(rule))
+  warnOfMagnitude(name, value, rule.kind)
+  return value
 }
 
-/** Like `checkNumber`, for an optional value that was released without a check. By default it is a duration. */
-export function warnOfNumber(name: string, value: unknown, rule: NumberRule = anyDuration): void {
-  if (value === undefined) return
-  if (fits(value, rule)) return warnOfMagnitude(name, value, rule)
-  // A computed number differs in each call, and must not use up the memory of warnings.
-  const shown = Number.isFinite(value) ? 'out of range' : literalOf(value)
-  warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} is ${shown};`, () => `it should be ${expectationOf(rule)}.`)
+/** Like `checkNumber`, for an option that may be left out. */
+export function checkOptionalNumber(name: string, value: unknown, rule: NumberRule = anyDuration): void {
+  if (value !== undefined) checkNumber(name, value, rule)
 }
 
 /** @param reason - completes "… has no effect". */
@@ -157,7 +152,7 @@ function expectationOf({ kind, least = 0, most = Infinity, excludesLeast, allows
   return `${nouns[kind]}${range}${allowsInfinity === true ? ', or Infinity' : ''}`
 }
 
-function warnOfMagnitude(name: string, value: number, { kind }: NumberRule): void {
+export function warnOfMagnitude(name: string, value: number, kind: NumberRule['kind']): void {
   if (kind === 'duration' && value >= presentMsMin && value <= presentMsMax) {
     const advice = `${value} ms are over 50 years. Give a duration, without adding the current time.`
     warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} looks like a date:`, () => advice)

@@ -8,6 +8,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import process from 'node:process'
+import { checkOptionNames } from '../base/option-checks.ts'
 import { hiddenFields, whileHiding } from '../admin/hiding.ts'
 import { HiddenFields } from '../base/hidden-fields.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
@@ -95,6 +96,15 @@ const headers = new Map([
 
 /** @throws CardumenError `option-invalid`; `right-missing` if the capability does not grant what the page may do. */
 export function consoleHandler(system: System, options: ConsoleOptions): ConsoleHandler {
+  checkOptionNames('consoleHandler', options, [
+    'capability',
+    'allowChanges',
+    'url',
+    'traceFiles',
+    'authorize',
+    'redact',
+    'onLinkUsed',
+  ])
   const server = new ConsoleServer(system, options)
   const close = (): void => server.close()
   return Object.assign((request: IncomingMessage, response: ServerResponse) => void server.handle(request, response), {

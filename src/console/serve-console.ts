@@ -1,7 +1,7 @@
 /** The console on a loopback port of its own, as `cardumen console` serves it. */
 import type { RequestListener } from 'node:http'
 import process from 'node:process'
-import { warnOfUnknownOptions } from '../base/option-checks.ts'
+import { checkOptionNames } from '../base/option-checks.ts'
 import { listen, type ListenOptions } from '../http/http-listener.ts'
 import { isForLoopback } from '../http/request-source.ts'
 import type { System } from '../services/system.ts'
@@ -29,7 +29,7 @@ export interface ServedConsole extends Disposable {
 
 /** Serves the system's root directory on 127.0.0.1. @throws CardumenError `option-invalid` if it cannot listen. */
 export async function serveConsole(system: System, options: ServeConsoleOptions): Promise<ServedConsole> {
-  warnOfUnknownOptions('serveConsole', options, [
+  checkOptionNames('serveConsole', options, [
     'port',
     'cert',
     'key',

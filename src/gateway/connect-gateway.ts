@@ -5,7 +5,7 @@
 import { CardumenError, isCardumenError, restated } from '../base/cardumen-error.ts'
 import { checkOptionNames, checkWait } from '../base/option-checks.ts'
 import type { Signal } from '../base/signal.ts'
-import type { CloseOptions } from '../kernel/closing-time.ts'
+import { checkCloseOptions, type CloseOptions } from '../kernel/closing-time.ts'
 import type { Served } from '../kernel/serving.ts'
 import { settlesWithin } from '../kernel/sleep.ts'
 import { namesToRow } from '../services/naming/directory/client.ts'
@@ -68,6 +68,9 @@ export async function connectGateway(
   await enterAt(directory, names, undo.use(served).capability)
   undo.move()
   void system.memberships.ended.then(() => link.close())
-  const close = (closeOptions?: CloseOptions): Promise<void> => served.close(closeOptions).finally(() => link.close())
+  const close = async (closeOptions?: CloseOptions): Promise<void> => {
+    checkCloseOptions(closeOptions)
+    await served.close(closeOptions).finally(() => link.close())
+  }
   return { close, [Symbol.asyncDispose]: () => close() }
 }

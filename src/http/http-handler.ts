@@ -101,7 +101,8 @@ class ServiceServer {
       const results = new ResultWriter(subject, schemaOf(name, definition, 'output', this.#schemas), this.#schemas)
       this.#operations.set(name, { name, subject, definition, results })
     }
-    this.#document = openApiOf(service, options)
+    const { target, token, acceptCapabilities } = options
+    this.#document = openApiOf(service, { target, token, acceptCapabilities })
     this.#directory = directoryOf(service, options)
     const hasClient = this.#directory === undefined && usesTarget(options)
     this.#client = hasClient ? system.open(service, options.target ?? service.name) : undefined

@@ -1,4 +1,5 @@
 /** The OpenAPI 3.1 document of a service, as `http-handler.ts` serves it. */
+import { checkOptionNames } from '../base/option-checks.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import { hasState, type OperationDefinition, type Service } from '../kernel/service.ts'
 import { mediaTypes } from './http-responses.ts'
@@ -50,6 +51,7 @@ const keyParameter = {
 
 /** Needs no system. The document contains no secret of the options. */
 export function openApiOf(service: Service, options: OpenApiOptions = {}): OpenApiDocument {
+  checkOptionNames('openApiOf', options, ['target', 'token', 'acceptCapabilities'])
   const schemas = schemasOf(service)
   const hasDirectory = directoryOf(service, options) !== undefined
   const hasBearer = options.token !== undefined || options.acceptCapabilities === true

@@ -1,5 +1,5 @@
 /** The time limit of a close. Closing again can shorten it, but not extend it. */
-import { checkDuration, warnOfUnknownOptions } from '../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames } from '../base/option-checks.ts'
 import type { Cancel, Clock } from '../platform/clock.ts'
 import { timerMsMax } from './sleep.ts'
 
@@ -28,13 +28,13 @@ export class ClosingTime {
 
   constructor(clock: Clock, options: CloseOptions) {
     this.#clock = clock
-    this.#timeoutMs = checkedTimeoutMs(options) ?? closeTimeoutMsDefault
+    this.#timeoutMs = checkCloseOptions(options) ?? closeTimeoutMsDefault
     this.#deadline = clock.now() + this.#timeoutMs
   }
 
   /** Applies later options only if they leave less time. */
   shorten(options: CloseOptions): void {
-    const timeoutMs = checkedTimeoutMs(options)
+    const timeoutMs = checkCloseOptions(options)
     if (timeoutMs === undefined) return
     this.#timeoutMs = Math.min(this.#timeoutMs, timeoutMs)
     const deadline = this.#clock.now() + timeoutMs
@@ -78,9 +78,14 @@ export class ClosingTime {
   }
 }
 
-/** Accepts null, because `child.once('exit', served.close)` passes null when a signal ended the child. */
-function checkedTimeoutMs(options: CloseOptions | null): number | undefined {
-  warnOfUnknownOptions('close', options ?? undefined, ['timeoutMs'])
-  const timeoutMs = options?.timeoutMs
-  return timeoutMs === undefined ? undefined : checkDuration('timeoutMs', timeoutMs)
+/**
+ * Returns the timeout. `close` may be a listener, as in `child.once('exit', served.close)`, so an argument that is not an
+ * object counts as no options.
+ * @throws CardumenError `option-invalid`.
+ */
+export function checkCloseOptions(options: CloseOptions | null | undefined): number | undefined {
+  if (typeof options !== 'object' || options === null) return undefined
+  checkOptionNames('close', options, ['timeoutMs'])
+  checkOptionalNumber('timeoutMs', options.timeoutMs)
+  return options.timeoutMs
 }

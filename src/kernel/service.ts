@@ -10,7 +10,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import type { Address } from '../base/identifiers.ts'
 import { loggedAs } from '../base/logged.ts'
 import { checkName } from '../base/name.ts'
-import { checkNumber, checkOptionNames, warnOfUnknownOptions } from '../base/option-checks.ts'
+import { checkNumber, checkOptionNames } from '../base/option-checks.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Capability } from './capabilities/capability.ts'
 import { type Rights, rightsOf } from './capabilities/rights.ts'
@@ -132,7 +132,7 @@ export function defineService(name: string, operations: Operations, objects?: Ob
       throw new CardumenError('name-invalid', `"${operation}" is not a valid operation name for ${name}.`)
     }
     rightsOf(operations[operation]?.right ?? 0)
-    warnOfUnknownOptions(`The definition of ${name}.${operation}`, operations[operation], [
+    checkOptionNames(`The definition of ${name}.${operation}`, operations[operation], [
       'input',
       'output',
       'right',
@@ -170,7 +170,6 @@ function checkObjectOptions(name: string, operations: Operations, options: Objec
     kind: 'duration',
     least: keyRetentionMsMin,
     allowsInfinity: true,
-    coerces: true,
   })
   for (const [operation, { stream, raw }] of Object.entries(operations))
     if (stream === true || raw === true)

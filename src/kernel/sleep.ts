@@ -19,7 +19,7 @@ export async function sleep(
   signal: Signal | undefined,
   options: { readonly background?: boolean } = {},
 ): Promise<void> {
-  const delayMs = checkNumber('The time to sleep', ms, { kind: 'duration', most: timerMsMax, coerces: true })
+  const delayMs = checkNumber('The time to sleep', ms, { kind: 'duration', most: timerMsMax })
   if (signal?.aborted === true) throw givenUp(signal)
   await new Promise<void>((resolve, reject) => {
     const onEnd = (): void => {

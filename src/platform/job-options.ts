@@ -1,6 +1,7 @@
 /** Checks the options of a job, whether a program or a step starts it. Steps share its attempts and backoff. */
+import { CardumenError } from '../base/cardumen-error.ts'
 import { crc32 } from '../base/crc32.ts'
-import { checkNumber, type Refusal, warnOfIneffective } from '../base/option-checks.ts'
+import { checkNumber, guessFor, type Refusal, unknownOptionIn, warnOfIneffective } from '../base/option-checks.ts'
 import { seededRandom } from '../base/random.ts'
 import { toUtf8 } from '../base/text.ts'
 import { attempt } from '../base/thrown.ts'
@@ -217,8 +218,12 @@ export function timeOfDate(option: string, value: unknown, invalid: Refusal): nu
 /** Node runs TypeScript unchecked, and a misspelt option would show only at the first failure. */
 export function checkOptions(options: object, known: readonly string[], invalid: Refusal): void {
   if (typeof options !== 'object') throw invalid('The last argument', options, 'an object of options')
-  const unknown = Object.keys(options).find((option) => !known.includes(option))
-  if (unknown !== undefined) throw invalid('An option', `"${unknown}"`, `one of: ${known.join(', ')}`)
+  const unknown = unknownOptionIn(options, known)
+  if (unknown === undefined) return
+  const error = invalid('An option', `"${unknown}"`, `one of: ${known.join(', ')}`)
+  const guess = guessFor(unknown, known)
+  // The guess is not a hint, because the failure of a run repeats only the message.
+  throw guess === undefined ? error : new CardumenError(error.code, `${error.message} ${guess}`)
 }
 
 export function checkDelay(option: string, valueMs: number, invalid: Refusal): void {

@@ -3,7 +3,7 @@ import { CardumenError } from '../base/cardumen-error.ts'
 import { checkWait } from '../base/option-checks.ts'
 import { linkedSignal, type Signal, signalSource } from '../base/signal.ts'
 import { viewOf } from '../base/object-view.ts'
-import type { CloseOptions } from '../kernel/closing-time.ts'
+import { checkCloseOptions, type CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, endErrors, refusalAfter } from '../kernel/member-ending.ts'
 import type { AcquireUnitsOptions, Hold, SystemSemaphore } from './coordination/locks/interface.ts'
 import type { SignallingSemaphore } from './coordination/signalling/interface.ts'
@@ -43,7 +43,10 @@ export function borrowed(system: System): System {
     [Symbol.asyncDispose]: () => close(),
     workOff,
     onStop: (listener) => void (onStop = listener),
-    stop: (options) => onStop({ ...options }),
+    stop(options) {
+      checkCloseOptions(options)
+      onStop({ ...options })
+    },
     get ended() {
       return (ended ??= Promise.race([system.ended, loan.ended]))
     },
@@ -82,7 +85,6 @@ export function borrowed(system: System): System {
     readTopic: (topic, options = {}) => loan.loop(options, (given) => system.readTopic(topic, given)),
     watchLeader: (target, options) => loan.loop({ ...options }, (given) => system.watchLeader(target, given)),
     onMemberLeft,
-    onMemberParted: onMemberLeft,
     onMemberJoined: (listener) => loan.listen(system.onMemberJoined(listener)),
   })
 }
@@ -104,8 +106,9 @@ class Loan {
   }
 
   /** Releases everything even if some of it fails, and throws the first error at the end. */
-  close(options?: CloseOptions): Promise<void> {
-    return (this.#closed ??= this.#close(options))
+  async close(options?: CloseOptions): Promise<void> {
+    checkCloseOptions(options)
+    await (this.#closed ??= this.#close(options))
   }
 
   async take<Held>(

@@ -17,7 +17,7 @@ import { type Signal, signalSource } from '../base/signal.ts'
 import { isTemporary } from '../base/temporary-errors.ts'
 import { messageOf } from '../base/thrown.ts'
 import { forwardingTo } from '../base/object-view.ts'
-import type { CloseOptions } from '../kernel/closing-time.ts'
+import { checkCloseOptions, type CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, endErrors } from '../kernel/member-ending.ts'
 import { Listeners } from '../kernel/listeners.ts'
 import type { Member } from '../kernel/member.ts'
@@ -220,6 +220,7 @@ export class Memberships {
     const stopListening = this.rejoined.add(onRejoined)
     if (startedOn !== this.#current) onRejoined()
     const close = async (options?: CloseOptions): Promise<void> => {
+      checkCloseOptions(options)
       stopListening()
       closed.abort()
       if (resuming !== undefined) await resuming

@@ -6,19 +6,12 @@
  * on a host and in a simulation. `src/node/join.ts` creates it on a host.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import {
-  checkFlag,
-  checkNumber,
-  checkOptionNames,
-  checkWait,
-  warnOfNumber,
-  warnOfUnknownOptions,
-} from '../base/option-checks.ts'
+import { checkFlag, checkNumber, checkOptionalNumber, checkOptionNames } from '../base/option-checks.ts'
 import type { Clock } from '../platform/clock.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import { clientWithSpans, handlersWithSpans } from '../kernel/calls/call-spans.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
-import type { CloseOptions } from '../kernel/closing-time.ts'
+import { checkCloseOptions, type CloseOptions } from '../kernel/closing-time.ts'
 import { type Ending, refusalAfter, withCauseOf } from '../kernel/member-ending.ts'
 import type { Member } from '../kernel/member.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
@@ -276,9 +269,9 @@ export class System implements AsyncDisposable {
    * Resolves after at least `ms` milliseconds of `clock`. Keeps the process alive meanwhile.
    * @throws CardumenError `cancelled` as soon as the signal aborts; `option-invalid` if `ms` is out of range.
    */
-  sleep(ms: number, options: { readonly signal?: Signal } = {}): Promise<void> {
-    warnOfUnknownOptions('sleep', options, ['signal'])
-    return sleep(this.clock, ms, options.signal)
+  async sleep(ms: number, options: { readonly signal?: Signal } = {}): Promise<void> {
+    checkOptionNames('sleep', options, ['signal'])
+    await sleep(this.clock, ms, options.signal)
   }
 
   /**
@@ -326,7 +319,7 @@ export class System implements AsyncDisposable {
       if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(isWork(service) ? undefined : service)
       return objects
     }
-    warnOfUnknownOptions('serve', options as ServeOptions, serveOptionNames)
+    if (options !== undefined) checkOptionNames('serve', options as ServeOptions, serveOptionNames)
     if (options?.identity === directoryIdentity)
       throw new CardumenError(
         'name-invalid',
@@ -491,8 +484,8 @@ export class System implements AsyncDisposable {
    */
   standard(target: string | Capability): StandardClient {
     const client = this.open(Standard, target)
-    const functions = { ...client, getParams: client.getparams, setParams: client.setparams }
-    return clientOf(Standard, Object.entries(functions)) as StandardClient
+    const { getparams: getParams, setparams: setParams, ...others } = client
+    return clientOf(Standard, Object.entries({ ...others, getParams, setParams })) as object as StandardClient
   }
 
   /**
@@ -601,7 +594,8 @@ export class System implements AsyncDisposable {
    * @param module - `new URL('./job.ts', import.meta.url)`
    */
   import<Module>(module: string | { readonly href: string }, options?: ImportOptions): DurableModule<Module> {
-    warnOfUnknownOptions('import', options, ['timeoutMs', 'idempotent', 'on', 'allocation', 'sendCode'])
+    if (options !== undefined)
+      checkOptionNames('import', options, ['timeoutMs', 'idempotent', 'on', 'allocation', 'sendCode'])
     const imported = this.#wiring.jobs.importModule<Module>(
       module,
       options,
@@ -667,9 +661,9 @@ export class System implements AsyncDisposable {
    *
    * It is not durable: `open` starts a durable run, and `runs` finds it. For another executable than Node, use `exec`.
    */
-  run(module: string | { readonly href: string }, options?: ProgramOptions): Promise<RemoteProgram> {
+  async run(module: string | { readonly href: string }, options: ProgramOptions = {}): Promise<RemoteProgram> {
     noteWrite('system', 'run')
-    warnOfUnknownOptions('run', options, [
+    checkOptionNames('run', options, [
       ...programOptionNames,
       'kind',
       'detached',
@@ -677,9 +671,9 @@ export class System implements AsyncDisposable {
       'bundle',
       'startsSuspended',
     ])
-    const wanted = { capabilities: options?.kind === 'user' ? {} : this.environment, ...options }
-    return withInput(wanted, (given) =>
-      this.#gate.call({ signal: options?.signal }, () => {
+    const wanted = { capabilities: options.kind === 'user' ? {} : this.environment, ...options }
+    return await withInput(wanted, (given) =>
+      this.#gate.call({ signal: options.signal }, () => {
         if (!this.#wiring.faults.concerns(given)) return this.#wiring.jobs.runProgram(module, given)
         return this.#wiring.faults
           .environmentOf(given)
@@ -714,7 +708,7 @@ export class System implements AsyncDisposable {
    */
   async exec(file: string, options: ExecOptions = {}): Promise<RemoteProgram> {
     noteWrite('system', 'exec')
-    warnOfUnknownOptions('exec', options, [
+    checkOptionNames('exec', options, [
       ...programOptionNames,
       'arch',
       'terminal',
@@ -735,9 +729,9 @@ export class System implements AsyncDisposable {
    * Offers this process's cores to the system: functions and programs of other members run here, on threads and in
    * processes beside this one.
    */
-  offerRun(options: OfferOptions = {}): Promise<RunServer> {
-    warnOfUnknownOptions('offerRun', options, ['threads', 'memoryMegabytesMax', 'acceptCode', 'heapMegabytesMax'])
-    return this.#memberships.keep('its offer to run', (wiring) => wiring.startRun({ isPublic: true, ...options }))
+  async offerRun(options: OfferOptions = {}): Promise<RunServer> {
+    checkOptionNames('offerRun', options, ['threads', 'memoryMegabytesMax', 'acceptCode'])
+    return await this.#memberships.keep('its offer to run', (wiring) => wiring.startRun({ isPublic: true, ...options }))
   }
 
   /**
@@ -778,7 +772,7 @@ export class System implements AsyncDisposable {
     units: number,
     options: SystemSemaphoreOptions = {},
   ): SystemSemaphore | SignallingSemaphore {
-    warnOfUnknownOptions('semaphore', options, ['recover'])
+    checkOptionNames('semaphore', options, ['recover'])
     const { recover = units !== 0 } = options
     checkFlag('recover', recover)
     return recover
@@ -800,22 +794,22 @@ export class System implements AsyncDisposable {
    * @throws what `work` throws; CardumenError `lease-lost` if this member was taken for dead and does not join again,
    * `option-invalid`, `right-missing`, `wrong-kind`, and errors of the directory.
    */
-  lead<Result>(
+  async lead<Result>(
     target: string | Capability,
     options: LeadOptions,
     work: (term: Term) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
-    warnOfUnknownOptions('lead', options, ['signal', 'priority'])
-    return this.#memberships.repeat(options?.signal, ({ member, leaders }) => {
+    checkOptionNames('lead', options, ['signal', 'priority'])
+    return await this.#memberships.repeat(options.signal, ({ member, leaders }) => {
       member.reach.beginServing()
       return leaders.lead(target, options, work)
     })
   }
 
   /** The leader, as last seen; undefined if there is none, or it is making way for a higher priority. */
-  leader(target: string | Capability, options: { readonly signal?: Signal } = {}): Promise<Leader | undefined> {
-    warnOfUnknownOptions('leader', options, ['signal'])
-    return this.#gate.call(options, (rest) => this.#wiring.leaders.current(target, rest.signal))
+  async leader(target: string | Capability, options: { readonly signal?: Signal } = {}): Promise<Leader | undefined> {
+    checkOptionNames('leader', options, ['signal'])
+    return await this.#gate.call(options, (rest) => this.#wiring.leaders.current(target, rest.signal))
   }
 
   /** Yields what `leader` would return, now and after each change, until the signal aborts or the system closes. */
@@ -823,7 +817,7 @@ export class System implements AsyncDisposable {
     target: string | Capability,
     options: { readonly signal?: Signal } = {},
   ): AsyncIterable<Leader | undefined> {
-    warnOfUnknownOptions('watchLeader', options, ['signal'])
+    checkOptionNames('watchLeader', options, ['signal'])
     return this.#memberships.repeatLoop(options.signal, ({ leaders }) => leaders.watch(target, options.signal))
   }
 
@@ -921,11 +915,6 @@ export class System implements AsyncDisposable {
     return this.#listen('left', listener)
   }
 
-  /** @deprecated Use `onMemberLeft`. */
-  onMemberParted(listener: (entry: MemberEntry) => void): () => void {
-    return this.onMemberLeft(listener)
-  }
-
   onMemberJoined(listener: (entry: MemberEntry) => void): () => void {
     return this.#listen('joined', listener)
   }
@@ -955,7 +944,7 @@ export class System implements AsyncDisposable {
   }
 
   stop(options: CloseOptions = {}): void {
-    checkWait({ timeoutMs: options?.timeoutMs })
+    checkCloseOptions(options)
     this.#onStopAsked(options)
   }
 
@@ -965,6 +954,7 @@ export class System implements AsyncDisposable {
    * `close`, it does not wait for that handler's own call. Calling `close` again with `timeoutMs: 0` ends the wait.
    */
   async close(options: CloseOptions = {}): Promise<void> {
+    checkCloseOptions(options)
     await this.#memberships.close(options)
   }
 
@@ -973,8 +963,8 @@ export class System implements AsyncDisposable {
   }
 
   async *#readAudit(options: Parameters<AuditReader['read']>[0]): AsyncGenerator<AuditRecord> {
-    warnOfUnknownOptions('audit.read', options, ['entriesMax'])
-    warnOfNumber('entriesMax', options?.entriesMax, { kind: 'count', allowsInfinity: true })
+    if (options !== undefined) checkOptionNames('audit.read', options, ['entriesMax'])
+    checkOptionalNumber('entriesMax', options?.entriesMax, { kind: 'count', allowsInfinity: true })
     // The engine closes a moment after its member has ended.
     if (this.#member.endError !== undefined) throw refusalAfter(this.#member.endError, 'audit')
     try {
@@ -1000,8 +990,9 @@ function lateText(operations: readonly string[]): string {
   return `These calls were still running when their server closed: ${counts.join(', ')}. Use close({ timeoutMs }) to give them more time.`
 }
 
-/** Without `branch` everything is revoked, so options whose `branch` is undefined or misspelt must be refused. */
+/** Without `branch` everything is revoked, so options whose `branch` is undefined must be refused too. */
 function checkRevokeOptions(options: RevokeOptions): void {
+  checkOptionNames('revoke', options, ['branch'])
   const isMeant = Object.keys(options).length > 0
   if (!isMeant || options.branch !== undefined) return
   throw new CardumenError(
@@ -1013,7 +1004,7 @@ function checkRevokeOptions(options: RevokeOptions): void {
 type Calls = Readonly<Record<string, (input: never, options?: ServiceCallOptions) => unknown>>
 
 /**
- * Passes each call to the client of the current member, and warns of unknown options. The kernel cannot warn, because
+ * Passes each call to the client of the current member, and refuses unknown options. The kernel cannot, because
  * Cardumen's own callers pass extra fields. The client of a durable object checks its options itself.
  */
 function forwardingClient(service: Service, gate: MemberGate, current: () => Calls): object {
@@ -1024,7 +1015,12 @@ function forwardingClient(service: Service, gate: MemberGate, current: () => Cal
       const subject = `${service.name}.${operation}`
       const isStream = service.operations[operation]?.stream === true
       const call: Calls[string] = (input, options) => {
-        if (isChecked) warnOfUnknownOptions(subject, options, callOptionNames)
+        try {
+          if (isChecked && options !== undefined) checkOptionNames(subject, options, callOptionNames)
+        } catch (error) {
+          if (isStream) throw error
+          return Promise.reject(error)
+        }
         const send = (rest: typeof options): never => current()[operation]?.(input, rest) as never
         return isStream ? gate.stream(options, send) : gate.call(options, send)
       }

@@ -1,6 +1,6 @@
 /** What all requests to the engine on behalf of a caller share: the check of names, the caller's time limit, and waiting for an absent engine. */
 import { CardumenError, type Executed, isCardumenError, restated, withLastError } from '../base/cardumen-error.ts'
-import { checkWait, warnOfUnknownOptions } from '../base/option-checks.ts'
+import { checkWait, checkOptionNames } from '../base/option-checks.ts'
 import { encode } from '../base/codec/codec.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
 import { type Signal, signalSource, type SignalSource } from '../base/signal.ts'
@@ -30,8 +30,8 @@ export interface RequestOptions {
   readonly timeoutMs?: number | undefined
 }
 
-export function warnOfRequestOptions(subject: string, options: RequestOptions | undefined): void {
-  warnOfUnknownOptions(subject, options, ['signal', 'timeoutMs'])
+export function checkRequestOptions(subject: string, options: RequestOptions | undefined): void {
+  if (options !== undefined) checkOptionNames(subject, options, ['signal', 'timeoutMs'])
 }
 
 export interface Request extends RequestOptions {

@@ -195,7 +195,9 @@ export class FamilyRun implements TestRun {
     this.#family.time.nowMs = Math.max(untilMs, this.#family.time.nowMs)
   }
 
-  send(name: string, value?: unknown, { to = this.key }: { readonly to?: string } = {}): void {
+  send(name: string, value?: unknown, options: { readonly to?: string } = {}): void {
+    checkOptionNames('send', options, ['to'])
+    const { to = this.key } = options
     const { runs, time } = this.#family
     const run = runs.get(keyOfText(to))
     if (run === undefined)

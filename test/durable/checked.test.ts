@@ -102,7 +102,7 @@ describe('a checked function', () => {
     assert.equal(sum.call({ base: 1 }, '2', 'more'), '3 more')
     assert.ok(isPinned(sum) && hasDeclaredCleanups(sum) && hasDeclaredSteps(sum))
     const digestOf = (each: object): string =>
-      new WorkExecutor({ member: {} } as never, defineWork('sums', { each }), undefined).digest
+      new WorkExecutor({ member: {} } as never, defineWork('sums', { each })).digest
     assert.equal(digestOf(sum), digestOf(body))
     assert.notEqual(digestOf(sum), digestOf(checked([z.coerce.number()], () => 1)))
   })

@@ -19,7 +19,6 @@ import { purgeRuns } from '../../src/services/durable/runs/end/retention.ts'
 import { existingRun, readRun } from '../../src/services/durable/runs/state/rows.ts'
 import { isThorough, slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
-import { removeRun } from '../../src/services/durable/runs/state/run-removal.ts'
 
 type Director = (world: World, system: System, engine: Engine) => Promise<void>
 
@@ -270,74 +269,6 @@ describe('the key of a step', () => {
         })
       await leaf.with({ key: 'b/child' })()
       await assert.rejects(system.open(family).caller.with({ key: 'b' })(), /cannot start "b\/child"/)
-    },
-  )
-})
-
-describe('the short key of a child', () => {
-  const family = defineWork('family', {
-    async leaf(): Promise<number[]> {
-      const numbers = [await step.receive('number', z.number()), await step.receive('number', z.number())]
-      await step('talk', () => emit('heard'))
-      return numbers
-    },
-    /** Calls a child for each name, one inside the other. It continues at an empty name. */
-    async nest([name, ...rest]: string[]): Promise<number[]> {
-      if (name === undefined) return await family.leaf()
-      return name === '' ? await step.continueAs(family.nest, rest) : await step.call(name, family.nest, rest)
-    },
-    launch: (): Promise<string> => step.with({ retentionMs: 3_600_000 }).start('leaf', family.leaf),
-  })
-
-  play('finds it whatever options its ancestor has', async (world, system) => {
-    await world.on('m1', (worker) => worker.serve(family))
-    const trial = fc.record({
-      root: fc.constantFrom('order', 'a/b ñ', '/path', 'x'.repeat(220)),
-      names: fc.array(fc.constantFrom('', 'pay', 'a b', '@/'), { maxLength: 2 }),
-      options: fc.constantFrom<StartOptions>(
-        { retentionMs: 86_400_000 },
-        { replace: 'ended' },
-        { message: { name: 'item' } },
-      ),
-    })
-    const drawn = await fc.sample(trial, { numRuns: isThorough ? 12 : 6 })
-    for (const [index, { root, names, options }] of drawn.entries()) {
-      const run = await system
-        .open(family)
-        .nest.with({ ...options, key: root + index })
-        .start([...names, 'last'])
-      let key = run.key
-      let generation = 1
-      for (const name of [...names, 'last']) {
-        if (name !== '') key = `${encodeURI(key)}${generation > 1 ? `/@${generation}` : ''}/${encodeURIComponent(name)}`
-        generation = name === '' ? generation + 1 : 1
-      }
-      await world.sleep(2_000)
-      const child = system.runs.get(key)
-      const events = offsetsOf(child.events())
-      assert.notEqual((await child.describe()).key, key)
-      await Promise.all([child.send('number', 1), child.send('number', 2)])
-      assert.deepEqual(await child.result(), [1, 2])
-      assert.equal((await events).length, 1)
-      for (const change of ['cancel', 'retry', 'runNow', 'unpin'] as const) assert.equal(await child[change](), false)
-      assert.deepEqual(await (await child.fork('talk')).result(), await run.result())
-      await assert.rejects(system.runs.get(`${key}s`).describe(), { code: 'run-unknown' })
-    }
-  })
-
-  play(
-    'names the child of the current run, or the only one that has outlived its parent',
-    async (world, system, engine) => {
-      await world.on('m1', (worker) => worker.serve(family))
-      const launch = system.open(family).launch.with({ key: 'order', replace: 'ended' })
-      const found = async (): Promise<string> => (await system.runs.get('order/leaf').describe()).key
-      const first = await launch()
-      await removeRun(engine, await existingRun(engine, 'order'))
-      assert.equal(await found(), first)
-      const second = await launch()
-      assert.equal(await found(), second)
-      await removeRun(engine, await existingRun(engine, 'order'))
-      await assert.rejects(found(), { code: 'run-unknown' })
     },
   )
 })

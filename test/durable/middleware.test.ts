@@ -15,7 +15,6 @@ import {
 } from 'cardumen'
 import { simulate } from 'cardumen/simulate'
 import { checkCrashes, checkJournals, saveJournal, testRun } from 'cardumen/testing'
-import { z } from 'zod'
 import { slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -88,7 +87,6 @@ it('a middleware or a value that is not valid is refused', () =>
     const invalid = { code: 'option-invalid' }
     for (const middleware of [null, who, [ofTenant], { step: 1 }, { ...ofTenant, steps: who }])
       assert.throws(() => defineWork('w', { who }, { middleware: middleware as never }), invalid)
-    await assert.rejects(system.serve(other, { around: who }), invalid)
     for (const carry of [hang, () => 'x'.repeat(5_000), () => who, () => assert.fail()] as (() => unknown)[])
       await assert.rejects(system.open(defineWork('w', { who }, { middleware: { carry } })).who.start())
     assert.deepEqual(await Array.fromAsync(system.runs.list()), [])
@@ -186,45 +184,6 @@ it('a retry continues a run that its middleware has failed, and the hooks have t
       seen.sort(),
       ['charge', 'failed', 'failed', 'failed', 'owed', 'refund'].map((name) => `${name} acme`),
     )
-  }))
-
-it('around gives its context to undos and hooks, also if the deadline passes while it loads', () =>
-  simulated(async (system) => {
-    const seen: string[] = []
-    const note = (): number => seen.push(who())
-    const shop = defineWork('shop', {
-      async order() {
-        await step('charge', note, { undo: () => assert.fail(String(note())) })
-        await step.sleep('pack', 1_000)
-        await step.receive('delivered', z.boolean())
-      },
-    })
-    await system.serve(shop, {
-      around: (_, execute) => system.sleep(5_000).then(() => tenant.run('acme', execute)),
-      onFailed: note,
-      onUndoOwed: note,
-    })
-    await assert.rejects(system.open(shop).order.with({ deadlineMs: 8_000 })(), { code: 'timed-out' })
-    await system.sleep(1_000)
-    assert.deepEqual(seen, ['acme', 'acme', 'acme', 'acme'])
-  }))
-
-it('a cancelled run is undone even if around hangs', () =>
-  simulated(async (system) => {
-    let charges = 0
-    const shop = defineWork('shop', {
-      async order() {
-        await step('charge', () => ++charges, { undo: () => --charges })
-        await step.receive('delivered', z.boolean())
-      },
-    })
-    await system.serve(shop, { around: (_, execute) => (charges === 0 ? execute() : new Promise(() => undefined)) })
-    const run = await system.open(shop).order.start()
-    await system.sleep(1_000)
-    assert.equal(charges, 1)
-    await run.cancel()
-    await assert.rejects(run.result(), { code: 'cancelled' })
-    assert.equal(charges, 0)
   }))
 
 it('each attempt of a body or an undo is wrapped, and fails with its wrapper', async () => {

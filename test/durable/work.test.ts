@@ -1,6 +1,5 @@
 /** Functions by name, in a simulated world: `m1` and `m3` may serve them, and `m2` starts them. */
 import assert from 'node:assert/strict'
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, it, mock } from 'node:test'
 import { CardumenError, defineService, defineWork, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
@@ -312,50 +311,6 @@ describe('the hooks of a worker', () => {
       'send(100) 1/1 handler-failed',
       'send(50) 2/2 handler-failed',
     ])
-  })
-
-  play('give each execution its context, and see how it ends', async (world, system) => {
-    const context = new AsyncLocalStorage<number>()
-    const ends: string[] = []
-    const mails = defineWork('mails', {
-      async send() {
-        for (let count = 0; count < 40; count++) await step('prepare', () => undefined)
-        await step.sleep('pause', 5_000)
-        return await step('send', () =>
-          step.run.attempt < step.run.attempts ? assert.fail('down') : context.getStore(),
-        )
-      },
-    })
-    await system.serve(mails, {
-      async around({ attempt }, execute) {
-        await world.sleep(1_500)
-        ends.push(
-          await context.run(ends.length + 1, execute).then(
-            () => `${attempt} ok`,
-            () => `${attempt} failed`,
-          ),
-        )
-      },
-    })
-    assert.equal(await system.open(mails).send.with({ queue, attempts: 2 })(), 3)
-    assert.deepEqual(ends, ['1 ok', '1 failed', '2 ok'])
-  })
-
-  play('harm no run when they throw, skip, repeat or hang', async (_, system) => {
-    const sent: string[] = []
-    const wrappers: Record<string, (execute: () => Promise<void>) => unknown> = {
-      before: () => assert.fail(),
-      after: (execute) => execute().then(() => assert.fail()),
-      never: () => undefined,
-      twice: (execute) => Promise.all([execute(), execute()]),
-    }
-    const hang = (): Promise<void> => new Promise(() => undefined)
-    const mails = defineWork('mails', { send: (how: string) => sent.push(how) })
-    await system.serve(mails, { around: ({ args }, execute) => (wrappers[String(args[0])] ?? hang)(execute) })
-    const send = system.open(mails).send.with({ queue, deadlineMs: 3_000 })
-    for (const how of Object.keys(wrappers)) await send(how)
-    await assert.rejects(send('hang'), { code: 'timed-out' })
-    assert.deepEqual(sent, Object.keys(wrappers))
   })
 })
 

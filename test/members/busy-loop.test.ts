@@ -26,7 +26,7 @@ describe('an event loop that is blocked for longer than a lease', slow, () => {
     const entry = watcher.members().find(({ id }) => id === 'busy')
     assert.ok(entry !== undefined)
     const gone: string[] = []
-    watcher.onMemberParted(({ id }) => gone.push(id))
+    watcher.onMemberLeft(({ id }) => gone.push(id))
     await until(() => busy.lines.length > 1 || gone.length > 0, 'the loops end', busyMs + 60_000)
     assert.deepEqual(gone, [])
     assert.deepEqual(busy.lines.slice(1), ['program timed-out, job timed-out'])

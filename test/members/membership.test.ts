@@ -23,7 +23,7 @@ describe('a member', () => {
 
   const departureOf = (name: string): Promise<MemberEntry> =>
     new Promise((resolve) => {
-      const stop = system.onMemberParted((entry) => {
+      const stop = system.onMemberLeft((entry) => {
         if (entry.id !== name) return
         stop()
         resolve(entry)

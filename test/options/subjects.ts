@@ -1,7 +1,8 @@
-/** How the test reaches each public function, and the valid arguments into which it puts a wrong number. */
+/** How the test reaches each public function, and the valid arguments into which it puts a wrong option. */
 import { Pool } from 'pg'
 import { z } from 'zod'
 import * as cardumen from '../../src/cardumen.ts'
+import * as client from '../../src/client.ts'
 import * as consoles from '../../src/console.ts'
 import * as gateway from '../../src/gateway.ts'
 import * as http from '../../src/http.ts'
@@ -16,7 +17,17 @@ export interface Subject {
   readonly sample: readonly unknown[]
 }
 
-const exported = { ...lab, ...simulate, ...testing, ...threads, ...http, ...gateway, ...consoles, ...cardumen }
+const exported = {
+  ...client,
+  ...lab,
+  ...simulate,
+  ...testing,
+  ...threads,
+  ...http,
+  ...gateway,
+  ...consoles,
+  ...cardumen,
+}
 const work = new URL('fixtures/work.ts', import.meta.url).href
 const nothing = (): undefined => undefined
 const bytes = new Uint8Array(1)
@@ -29,11 +40,19 @@ const Cart = cardumen.defineService('cart', { ping: {} }, { state })
 const News = cardumen.defineTopic('news', state)
 const Mails = cardumen.defineWork('mails', { send: nothing })
 
+/** The errors that a function has thrown, as opposed to those with which its promise was rejected. */
+export const thrownAtOnce = new WeakSet<object>()
+
 function invoke(holder: unknown, method: string, ...args: readonly unknown[]): unknown {
-  return Reflect.apply(Reflect.get(Object(holder), method) as () => unknown, holder, args)
+  try {
+    return Reflect.apply(Reflect.get(Object(holder), method) as () => unknown, holder, args)
+  } catch (error) {
+    thrownAtOnce.add(Object(error))
+    throw error
+  }
 }
 
-/** Finds a function by its name in `numbers.txt`. */
+/** Finds a function by its name in `numbers.txt` or `names.txt`. */
 export async function subjectsOf(
   system: cardumen.System,
   home: string,
@@ -114,6 +133,10 @@ export async function subjectsOf(
     Channel: () => new threads.Channel(),
     Ring: () => new threads.Ring({ capacityBytes: 64 }),
     BoundedQueue: () => threads.BoundedQueue.ofNumbers({ capacity: 4 }),
+    BakeryLock: () => new threads.BakeryLock({ customers: 2 }),
+    ResourceManager: () => new threads.ResourceManager({ disks: 1 }),
+    ResourceClient: () => new threads.ResourceManager({ disks: 1 }).claim({ disks: 1 }),
+    Monitor: () => threads.monitor({}, { look: nothing }),
     LockCustomer: () => new threads.BakeryLock({ customers: 2 }).customer(1),
     CooperativeScheduler: () => new threads.CooperativeScheduler(),
     UserThreads: () => new threads.UserThreads(),
@@ -134,8 +157,8 @@ export async function subjectsOf(
     'System.import': (_, options) => system.import<typeof Work>(work, options).add(),
     'RemoteFunction.with': (options) => module.add.with(options)(),
     'RemoteGenerator.with': (options) => module.count.with(options)(),
-    'Startable.with': (options) => invoke(module.add.with(options), 'start'),
-    'WorkFunction.with': (options) => system.open(Mails).send.with(options).start(),
+    'Startable.with': (options) => invoke(module.add.with(keyed(options)), 'start'),
+    'WorkFunction.with': (options) => system.open(Mails).send.with(keyed(options)).start(),
     'FileTransaction.read': (...args) =>
       system.files.transaction(async (files) => await invoke(files, 'read', ...args)),
     'ChangeContext.setAlarm': (_, delayMs) => {
@@ -166,6 +189,29 @@ export async function subjectsOf(
     down: [{ home: `${home}/empty` }],
     lend: [{ home, members: -1 }],
     join: [{ home }],
+    connectGateway: [system],
+    consoleHandler: [system],
+    metricsHandler: [system],
+    davHandler: [system],
+    openApiOf: [Echo],
+    defineWork: ['work', { send: nothing }],
+    defineScenario: [{}, nothing],
+    monitor: [{}, { look: nothing }],
+    popen: ['true', []],
+    checkOrderedDelivery: [[]],
+    explore: [{ bounds: {} }, { nowMs: () => 0 }],
+    'new Process': [work, 'add'],
+    BakeryLock: [1],
+    ResourceManager: [{ disks: 1 }],
+    ResourceClient: [{ disks: 1 }],
+    'System.run': [work],
+    'System.revoke': [capability],
+    'Served.opens': [capability],
+    'Step.cleanup': [nothing],
+    'Directory.enter': ['/other', capability],
+    'Directory.chmod': ['/file', []],
+    'Runs.completeToken': ['token'],
+    'TestRun.send': ['name'],
     offerNetwork: [system, '/network', { destinations: { local: '127.0.0.1:1' } }],
     defineService: ['service', { ping: {} }, { state }],
     defineTopic: ['topic', state],
@@ -286,16 +332,23 @@ export async function subjectsOf(
   }
 }
 
+/** A start with a message needs a key. */
+function keyed(options: object): object {
+  return 'message' in options ? { ...options, key: 'key' } : options
+}
+
 function started(task: { start(): unknown }): object {
   task.start()
   return task
 }
 
-function inWorld(home: string, body: (world: simulate.SimulationWorld) => unknown): Promise<unknown> {
-  return simulate.simulate(
-    { seeds: 1, shrink: false, traceFile: `${home}/trace` },
-    async (world) => void (await body(world)),
-  )
+/** Rejects with the body's own error, which the simulation would only quote. */
+async function inWorld(home: string, body: (world: simulate.SimulationWorld) => unknown): Promise<void> {
+  const errors: unknown[] = []
+  await simulate.simulate({ seeds: 1, shrink: false, traceFile: `${home}/trace` }, async (world) => {
+    await Promise.try(body, world).catch((error: unknown) => errors.push(error))
+  })
+  if (errors.length > 0) throw errors[0]
 }
 
 function inRun(body: (step: cardumen.Step) => unknown): Promise<unknown> {

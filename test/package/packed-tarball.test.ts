@@ -62,7 +62,7 @@ for (const thread of threads) thread.start()
 const counted = await Promise.all(threads.map((thread) => thread.joinAsync()))
 const elsewhere = new Process<number>(work, 'countElsewhere', { args: [lock] })
 elsewhere.start()
-const pid = await elsewhere.join()
+const pid = await elsewhere.joinAsync()
 console.log(counted.toSorted(), pid === elsewhere.pid, pid === process.pid)
 `
 

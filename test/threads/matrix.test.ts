@@ -283,7 +283,7 @@ for (const row of rows) {
     const thing = things[target] as Record<string, (...given: unknown[]) => unknown>
     if (row.name === 'Condition') await (things.it as Condition).lock.acquireAsync()
     assert.throws(
-      () => thing[method]?.(() => undefined),
+      () => thing[method]?.(method === 'call' ? () => undefined : undefined),
       (error: Error & { code?: string; hint?: string }) =>
         error.code === 'would-block' && String(error.hint).includes(`${method}Async(`),
     )

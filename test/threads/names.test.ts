@@ -26,8 +26,7 @@ type Promising<Owner> = {
 }[keyof Owner] &
   string
 type AsyncNames<Owner> = Owner extends unknown ? Extract<keyof Owner, `${string}Async`> : never
-/** `run` is left out: only the deprecated forms of `Once` pair it with `runAsync`. */
-type BlockingVerb = Exclude<AsyncNames<Public> extends `${infer Verb}Async` ? Verb : never, 'run'>
+type BlockingVerb = AsyncNames<Public> extends `${infer Verb}Async` ? Verb : never
 /** Names with `Async` that return no promise, and those that are missing because the plain verb returns the promise. */
 type Irregular<Owner> = Owner extends unknown
   ? Exclude<AsyncNames<Owner> | `${Promising<Owner> & BlockingVerb}Async`, Promising<Owner>>
@@ -74,21 +73,6 @@ test('a row of a struct is printed with its fields', () => {
     .at(0)
   row.owner = 'Ana'
   assert.equal(inspect(row), "{ id: 0, owner: 'Ana' }")
-})
-
-test('the deprecated names still work', async () => {
-  assert.equal(await new threads.Once().runAsync(() => undefined), true)
-  assert.equal(await new threads.CooperativeScheduler().start((turn) => turn.wait(Promise.resolve(7))).result, 7)
-  await assert.rejects(new threads.Process(import.meta.url, 'work').join(), { code: 'thread-state' })
-  assert.equal((await threads.popen(process.execPath, ['--version'], { stdout: 'ignore' }).wait()).exitCode, 0)
-  const { nsPerThread, creationNs } = await threads.measureCreation(1)
-  assert.equal(nsPerThread, creationNs)
-})
-
-test('work still accepts a turn that has only offer and wait', async () => {
-  const work: threads.AsyncWork<number> = (turn) => turn.wait(Promise.resolve(7))
-  const turn: threads.Turn = { offer: () => Promise.resolve(), wait: async (promise) => await promise }
-  assert.equal(await work(turn), await new threads.CooperativeScheduler().start(work).result)
 })
 
 test('instanceof tells the two semaphores apart', () => {

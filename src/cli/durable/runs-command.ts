@@ -204,11 +204,7 @@ async function readWhileFull(options: Options, key: string | undefined): Promise
       { list: (filter = {}) => listRuns(engine, filter), search: (search = {}) => searchRuns(engine, search) },
       options,
     )
-  else
-    await show(
-      (range) => withStoredKey(engine, keyOfText(key), (stored) => describeRun(engine, stored, range)),
-      options,
-    )
+  else await show((range) => withStoredKey(keyOfText(key), (stored) => describeRun(engine, stored, range)), options)
   note('The engine is out of space, so no run can continue. "cardumen work runs --purge" makes room.')
 }
 

@@ -79,7 +79,7 @@ async function durableServiceOf(
   system: System,
   target: string | Capability,
   operation: string,
-  options: CallOptions,
+  options: Pick<CallOptions, 'signal' | 'timeoutMs'>,
 ): Promise<Service | undefined> {
   if (typeof target === 'string' && isName(target)) return undefined
   const capability = typeof target === 'string' ? (await system.directory.lookup(target, options)).capability : target

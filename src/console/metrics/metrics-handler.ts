@@ -5,6 +5,7 @@
  * to this server; a request for a bare IP address cannot be such a page's.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { Refusal } from '../../http/http-failure.ts'
 import { dropUnreadBody } from '../../http/request-body.ts'
@@ -33,8 +34,9 @@ type Route = (request: IncomingMessage) => Promise<Answer>
 const engineAnswerMsMax = 2_000
 
 /** @throws CardumenError `option-invalid`. */
-export function metricsHandler(system: System, { hosts = [] }: MetricsOptions = {}): MetricsHandler {
-  const names = acceptedHosts(hosts)
+export function metricsHandler(system: System, options: MetricsOptions = {}): MetricsHandler {
+  checkOptionNames('metricsHandler', options, ['hosts'])
+  const names = acceptedHosts(options.hosts ?? [])
   const reader = system.memberships.perMember(({ member }) => {
     const readings = new Readings(member, { isRecorded: false })
     const surveyor = new Surveyor(system.stateFolder, system)

@@ -6,7 +6,7 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encode } from '../../base/codec/codec.ts'
 import { messageBytesMax, prioritiesCount } from '../../base/frames/cells.ts'
-import { checkCount, checkDuration, checkOneOf, warnOfNumber } from '../../base/option-checks.ts'
+import { checkCount, checkDuration, checkOneOf } from '../../base/option-checks.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import type { Route } from '../ports/route.ts'
 import { type Refusal, refused } from '../../base/schema-check.ts'
@@ -85,8 +85,7 @@ export function decodeOutput(
 
 /** @throws CardumenError `option-invalid`. */
 export function checkOptions({ timeoutMs, semantics, priority }: CallOptions): void {
-  if (timeoutMs === null) warnOfNumber('timeoutMs', timeoutMs)
-  else if (timeoutMs !== undefined) checkDuration('timeoutMs', timeoutMs)
+  if (timeoutMs !== undefined) checkDuration('timeoutMs', timeoutMs)
   if (semantics !== undefined) checkOneOf('semantics', semantics, semanticsKnown)
   if (priority !== undefined) checkCount('priority', priority, 0, prioritiesCount - 1)
 }

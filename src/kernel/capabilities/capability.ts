@@ -10,7 +10,7 @@
  * like any other value. A capability prints redacted, because its bytes are all that is needed to use the object. Only
  * its server can tell whether it is genuine.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkOptionNames, warnOfMagnitude } from '../../base/option-checks.ts'
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -59,8 +59,6 @@ export interface Restriction {
   readonly operations?: readonly string[]
   /** The capability is refused from this time on, by the server's clock: milliseconds of Unix time, or a Date. */
   readonly expiresAtMs?: number | { getTime(): number }
-  /** @deprecated Use `expiresAtMs`. If both are given, both apply. */
-  readonly expiresAt?: number | { getTime(): number }
   /**
    * Only the member with this Ed25519 public key (`MemberEntry.publicKey`) can use it. A member has a new key each time
    * it joins.
@@ -303,13 +301,12 @@ function isCapability(bytes: Uint8Array): boolean {
 
 /** An unknown restriction must be refused: ignoring it would return a capability that allows more than intended. */
 function caveatsOf(restriction: Restriction): readonly Caveat[] {
-  checkIsRestriction(restriction)
-  const { rights, operations, holder } = restriction
+  checkOptionNames('restrict', restriction, restrictionKeys)
+  const { rights, operations, expiresAtMs, holder } = restriction
   const caveats: Caveat[] = []
   if (rights !== undefined && rightsOf(rights) !== allRights) caveats.push({ kind: 'rights', mask: rightsOf(rights) })
   if (operations !== undefined) caveats.push({ kind: 'operations', names: checkedNames(operations) })
-  for (const key of ['expiresAtMs', 'expiresAt'] as const)
-    if (restriction[key] !== undefined) caveats.push({ kind: 'expiry', atMs: checkedExpiry(key, restriction[key]) })
+  if (expiresAtMs !== undefined) caveats.push({ kind: 'expiry', atMs: checkedExpiry(expiresAtMs) })
   if (holder !== undefined) caveats.push({ kind: 'holder', publicKey: checkedHolder(holder) })
   return caveats
 }
@@ -335,16 +332,6 @@ function withCaveat(bytes: Uint8Array, caveat: Caveat): Uint8Array {
   return narrower
 }
 
-function checkIsRestriction(given: unknown): void {
-  const known: readonly string[] = [...restrictionKeys, 'expiresAt']
-  const isObject = typeof given === 'object' && given !== null
-  const unknown = isObject ? Object.keys(given).find((key) => !known.includes(key)) : undefined
-  if (isObject && unknown === undefined) return
-  const what =
-    unknown === undefined ? 'is not an object' : `has ${JSON.stringify(unknown.slice(0, shownCharactersMax))}`
-  throw new CardumenError('option-invalid', `A restriction can have ${restrictionKeys.join(', ')}; this one ${what}.`)
-}
-
 function checkedNames(names: unknown): readonly string[] {
   const wrong = Array.isArray(names) ? names.find((name) => !isOperationName(name)) : undefined
   if (Array.isArray(names) && names.length > 0 && wrong === undefined) return [...new Set<string>(names)].sort()
@@ -356,14 +343,14 @@ function isOperationName(name: unknown): boolean {
   return typeof name === 'string' && /^(std\.)?[A-Za-z][A-Za-z0-9_]{0,63}$/.test(name)
 }
 
-function checkedExpiry(key: string, given: unknown): number {
+function checkedExpiry(given: unknown): number {
   const atMs = given instanceof Object && 'getTime' in given ? (given as { getTime(): unknown }).getTime() : given
   if (typeof atMs === 'number' && atMs >= 0 && atMs <= expiryMsMax) {
-    warnOfNumber(key, atMs, { kind: 'instant' })
+    warnOfMagnitude('expiresAtMs', atMs, 'instant')
     return Math.floor(atMs)
   }
   const what = typeof atMs === 'number' ? String(atMs) : `a ${typeof atMs}`
-  throw invalidOption(key, what, 'a Date or milliseconds of Unix time')
+  throw invalidOption('expiresAtMs', what, 'a Date or milliseconds of Unix time')
 }
 
 function checkedHolder(publicKey: unknown): Uint8Array {

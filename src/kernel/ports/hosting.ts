@@ -12,7 +12,7 @@
  *
  * A service that moves (`port-moves.ts`) pauses in the same way, but its rows are replaced instead of deleted.
  */
-import { checkCount } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import type { Clock } from '../../platform/clock.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { type Address, memberOf, type Port, revision, type Revision } from '../../base/identifiers.ts'
@@ -411,7 +411,9 @@ export class Hosting {
         this.#revoke(serving, { what: 'branch-revoked', object, branch }, () =>
           service.revokeBranch(object, branch, expiresAtMs),
         ),
-      opens: (capability, { operation, caller } = {}) => {
+      opens: (capability, use = {}) => {
+        checkOptionNames('opens', use, ['operation', 'caller'])
+        const { operation, caller } = use
         const publicKey = caller === undefined ? undefined : this.#options.publicKeyOf(caller)
         if (serving.hasLeft) return undefined
         const grant = service.opens(capability, { publicKey, ...(operation !== undefined && { operation }) })

@@ -108,11 +108,7 @@ export const Standard = {
 type WireClient = Client<(typeof Standard)['operations']>
 
 /** The client of `system.standard`. On the wire, and so in restrictions, the names of operations are in lower case. */
-export interface StandardClient extends WireClient {
+export interface StandardClient extends Omit<WireClient, 'getparams' | 'setparams'> {
   readonly getParams: WireClient['getparams']
   readonly setParams: WireClient['setparams']
-  /** @deprecated Use `getParams`. */
-  readonly getparams: WireClient['getparams']
-  /** @deprecated Use `setParams`. */
-  readonly setparams: WireClient['setparams']
 }

@@ -47,7 +47,7 @@ export async function conduct(system: System, variant: Variant, options: Conduct
   const { members, kill, seed = 1, quietMs = quietMsDefault } = options
   const names = memberNames(members)
   if (kill !== undefined) checkOneOf('kill', kill, names)
-  checkNumber('quietMs', quietMs, { kind: 'duration', allowsInfinity: true, coerces: true })
+  checkNumber('quietMs', quietMs, { kind: 'duration', allowsInfinity: true })
   checkSeed(seed)
   await using run = new ConductedRun(system, variant, { ...options, seed, quietMs, names })
   return await run.play()

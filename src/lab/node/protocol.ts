@@ -1,6 +1,6 @@
 /** `protocol()`: one definition of an algorithm, and the ways to run it from a program or a test. */
 import { invalidOption } from '../../base/cardumen-error.ts'
-import { checkOptionNames, warnOfNumber } from '../../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { tracePage } from '../../console/traces/trace-page.ts'
 import type { LiveOptions, LiveRun } from '../live/live-run.ts'
 import type { Algorithm, AnyAlgorithm, Exploration } from '../protocol/algorithm.ts'
@@ -85,11 +85,13 @@ export function protocol<State, Message, Timer, Call, Outcome, Persisted = never
     },
     async run(system, live = {}) {
       checkOptionNames('run', live, ['seed', 'kill', 'quietMs', 'signal', 'onEvent'])
-      warnOfNumber('seed', live.seed, { kind: 'count', least: -Infinity })
+      checkOptionalNumber('seed', live.seed, { kind: 'count', least: -Infinity })
       return await (await import('./run-live.ts')).runLive(system, variant, live)
     },
-    draw(counterexample, { format = 'text', ...layout } = {}) {
-      warnOfNumber('width', layout.width, { kind: 'count', least: 1, allowsInfinity: true })
+    draw(counterexample, drawing = {}) {
+      checkOptionNames('draw', drawing, ['format', 'width'])
+      const { format = 'text', ...layout } = drawing
+      checkOptionalNumber('width', layout.width, { kind: 'count', least: 1, allowsInfinity: true })
       if (!('events' in Object(counterexample)))
         throw invalidOption('The argument of draw', counterexample, 'the counterexample of a violated exploration')
       if (format === 'text') return spaceTimeText(counterexample.events, layout)

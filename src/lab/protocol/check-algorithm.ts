@@ -1,5 +1,6 @@
 /** Checks the shape of a user's definition. Node runs TypeScript without checking types, so a misspelt field gets this far. */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { guessFor } from '../../base/option-checks.ts'
 import { textOf } from '../../base/thrown.ts'
 import { isDistribution } from '../../simulator/faults/check-script.ts'
 import { diskFaultKinds } from '../../simulator/faults/fault.ts'
@@ -138,7 +139,10 @@ function shaped<Shape>(fields: Checks<Shape>, required: readonly string[] = []):
     object(value, path)
     for (const field of new Set([...Object.keys(value as object), ...required])) {
       const check = checks.get(field)
-      if (check === undefined) throw invalid(`${path} has no field "${field}"; use ${[...checks.keys()].join(', ')}.`)
+      if (check === undefined) {
+        const known = [...checks.keys()]
+        throw invalid(`${path} has no field "${field}"; use ${known.join(', ')}.`, guessFor(field, known))
+      }
       check(Reflect.get(value as object, field), `${path}.${field}`)
     }
   }
@@ -148,8 +152,6 @@ function isWhole(value: unknown, least: number, most: number): boolean {
   return Number.isInteger(value) && Number(value) >= least && Number(value) <= most
 }
 
-function invalid(message: string): CardumenError {
-  return new CardumenError('option-invalid', message, {
-    hint: 'The type Algorithm of cardumen/lab describes each field.',
-  })
+function invalid(message: string, hint = 'The type Algorithm of cardumen/lab describes each field.'): CardumenError {
+  return new CardumenError('option-invalid', message, { hint })
 }

@@ -48,8 +48,16 @@ export class LabWorld {
     this.#referee = new Referee(variant, { ...options, way: 'simulate', members })
     const { tally, calls } = this.#referee.begin()
     this.#tally = tally
+    const { seed, faults, network, sizeOf, sync, order, fate, onTrace } = options
     this.machines = new MachineWorld<HostedState, unknown, unknown, unknown, unknown, unknown>({
-      ...options,
+      seed,
+      faults,
+      network,
+      sizeOf,
+      sync,
+      order,
+      fate,
+      onTrace,
       machine,
       names: members,
       links: algorithm.links,

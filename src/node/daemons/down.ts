@@ -5,7 +5,7 @@
  * Daemons are found both as members and by their own records, because one that was stopped for longer than its lease is
  * no longer a member.
  */
-import { warnOfNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -35,9 +35,6 @@ export interface StoppedDaemon {
   readonly how: 'asked' | 'SIGTERM' | 'SIGKILL'
 }
 
-/** @deprecated Use `StoppedDaemon`. */
-export type Downed = StoppedDaemon
-
 /** The options of `down`. */
 export interface DownOptions extends SystemLocation {
   /** How long running calls and jobs may take to finish before they are interrupted. Default 10,000. */
@@ -58,8 +55,8 @@ const codesOfAbsence = ['name-unknown', 'address-unknown', 'member-died'] as con
  * members. The result is empty if none were running. It ends no daemon of another host. On an enrolled host it also ends the agent.
  */
 export async function down(options: DownOptions = {}): Promise<readonly StoppedDaemon[]> {
-  warnOfUnknownOptions('down', options, ['home', 'system', 'engine', 'password', 'timeoutMs', 'onProgress'])
-  warnOfNumber('timeoutMs', options.timeoutMs)
+  checkOptionNames('down', options, ['home', 'system', 'engine', 'password', 'timeoutMs', 'onProgress'])
+  checkOptionalNumber('timeoutMs', options.timeoutMs)
   const folder = stateFolderOf(options)
   if (isHostFolder(folder)) return downHost(folder, options)
   const records = runningDaemons(folder)

@@ -6,7 +6,7 @@
  * the agent.
  */
 import { join as joinPath } from 'node:path'
-import { checkCount, checkOneOf, warnOfNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkCount, checkOneOf, checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { timerMsMax } from '../../kernel/sleep.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -95,8 +95,8 @@ export function up(options: UpOptions = {}): Promise<readonly DaemonInfo[]> {
 }
 
 export async function observedUp(options: UpOptions, observer: UpObserver): Promise<readonly DaemonInfo[]> {
-  warnOfNumber('timeoutMs', options.timeoutMs)
-  warnOfUnknownOptions('up', options, [
+  checkOptionalNumber('timeoutMs', options.timeoutMs)
+  checkOptionNames('up', options, [
     'home',
     'system',
     'engine',
@@ -205,7 +205,7 @@ async function startMissing(
 
 /** @param host - undefined on one machine. */
 export function plannedDaemons(options: UpOptions, host: LocalHost | undefined): { names: string[]; threads: number } {
-  warnOfNumber('threads', options.threads, { kind: 'count', least: 1 })
+  checkOptionalNumber('threads', options.threads, { kind: 'count', least: 1 })
   const members = options.members ?? membersDefault()
   checkOneOf('disk', options.disk ?? 'copies', ['copies', 'cache'])
   const prefix = host === undefined ? '' : `${host.name}.`

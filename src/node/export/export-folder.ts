@@ -1,6 +1,7 @@
 /** Shows a folder of this host at a path of the directory, read-only. */
 import { opendir, realpath } from 'node:fs/promises'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { checkOptionNames, checkOptionalNumber } from '../../base/option-checks.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../kernel/closing-time.ts'
@@ -65,7 +66,11 @@ async function exportOnMember(system: System, folder: string, path: string): Pro
     }
   }
   let closing: Promise<void> | undefined
-  const close = (options?: CloseExportOptions): Promise<void> => (closing ??= end(options))
+  const close = async (options?: CloseExportOptions): Promise<void> => {
+    if (typeof options === 'object' && options !== null) checkOptionNames('close', options, ['keepName', 'timeoutMs'])
+    checkOptionalNumber('timeoutMs', options?.timeoutMs)
+    await (closing ??= end(options))
+  }
   return { capability, close, [Symbol.asyncDispose]: () => close() }
 }
 

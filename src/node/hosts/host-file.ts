@@ -5,7 +5,7 @@
  * authority's key.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { unknownSettings, warnOnce } from '../../base/option-checks.ts'
 import type { EtcdAccess } from '../../engines/etcd/etcd-address.ts'
 import { objectOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { LastGood } from '../../os/last-good.ts'
@@ -79,8 +79,12 @@ export function readHostFile(stateFolder: string): HostFile | undefined {
   const host = parseHostFile(good ?? json, path)
   // The schema returns all of its fields and no others.
   const given = JSON.parse(good ?? json) as HostFile
-  warnOfUnknownOptions(path, given, Object.keys(host))
-  warnOfUnknownOptions(`"engine" in ${path}`, given.engine, Object.keys(host.engine))
+  const ignored = [
+    ...unknownSettings(path, given, Object.keys(host)),
+    ...unknownSettings(`"engine" of ${path}`, given.engine, Object.keys(host.engine)),
+  ]
+  // The file is stored state, which must open whatever release wrote it.
+  for (const text of ignored) warnOnce('CARDUMEN_UNKNOWN_OPTION', text, () => 'Correct or remove it.')
   return host
 }
 

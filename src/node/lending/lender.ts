@@ -2,7 +2,7 @@
 import { addAbortListener } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
-import { checkDuration, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkDuration, checkOptionNames } from '../../base/option-checks.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { hostClock } from '../../os/host-clock.ts'
@@ -39,7 +39,7 @@ const retryMs = 1_000
 const failureCharactersMax = 1_000
 
 export async function runLender(options: LendOptions): Promise<void> {
-  warnOfUnknownOptions('lend', options, [
+  checkOptionNames('lend', options, [
     'home',
     'system',
     'engine',

@@ -51,9 +51,6 @@ export interface SystemLocation {
   readonly system?: string
 }
 
-/** @deprecated Use `SystemLocation`. */
-export type FleetOptions = SystemLocation
-
 /** Drops all other options. */
 export function locationOf({ home, system, engine, password }: SystemLocation): SystemLocation {
   return {

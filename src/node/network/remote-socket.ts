@@ -2,7 +2,7 @@
 import process from 'node:process'
 import { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkNumber } from '../../base/option-checks.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
@@ -101,7 +101,7 @@ export class RemoteSocket extends Duplex {
 
   /** Emits `timeout` after this long without a byte, as `net.Socket` does. 0 turns that off. */
   setTimeout(timeoutMs: number, onTimeout?: () => void): this {
-    warnOfNumber('timeoutMs', timeoutMs, { kind: 'duration' })
+    checkNumber('timeoutMs', timeoutMs, { kind: 'duration' })
     clearTimeout(this.#timer)
     const isOn = timeoutMs > 0 && !this.destroyed
     this.#timer = isOn ? setTimeout(() => this.emit('timeout'), timeoutMs).unref() : undefined

@@ -6,7 +6,7 @@
  */
 import { linkedSignal, type Signal, type SignalSource, signalSource } from '../../base/signal.ts'
 import { forwardingTo, viewOf } from '../../base/object-view.ts'
-import type { CloseOptions } from '../../kernel/closing-time.ts'
+import { checkCloseOptions, type CloseOptions } from '../../kernel/closing-time.ts'
 import { hasState, type Service } from '../../kernel/service.ts'
 import type { ServeOptions } from '../../kernel/serving.ts'
 import {
@@ -71,6 +71,7 @@ export class SharedMember {
   }
 
   async #close(loan: System, options: CloseOptions | undefined): Promise<void> {
+    checkCloseOptions(options)
     this.#loans.delete(loan)
     for (const each of this.#servings) if (each.loan === loan) this.#servings.delete(each)
     if (this.#loans.size > 0) return await loan.close(options)
@@ -92,6 +93,7 @@ export class SharedMember {
     }
     this.#servings.add(serving)
     const close = async (given?: CloseOptions): Promise<void> => {
+      checkCloseOptions(given)
       this.#servings.delete(serving)
       await this.#updated
       await serving.served.close(given)

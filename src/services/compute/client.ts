@@ -6,7 +6,7 @@
  * of its own at the first call, for its own use only, and ends them when it closes.
  */
 import { type MemberGate, openGate } from '../../store/member-gate.ts'
-import { warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { jobOptionNames, type JobOptions } from '../../platform/job-options.ts'
 import type { People, Submitter, SystemFolder } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
@@ -463,7 +463,7 @@ class ModuleCaller implements FunctionCaller {
   }
 
   map(name: string, items: Items<unknown>, options: MapOptions): RemoteMap<unknown> {
-    warnOfUnknownOptions('map', options, ['concurrency', 'ordered', 'signal', 'onProgress'])
+    checkOptionNames('map', options, ['concurrency', 'ordered', 'signal', 'onProgress'])
     const { gate } = this.#sender
     let plan: CallPlan | undefined
     return new FunctionMap(items, options, {
@@ -492,7 +492,7 @@ class ModuleCaller implements FunctionCaller {
   }
 
   with(options: RemoteCallOptions): FunctionCaller {
-    warnOfUnknownOptions('with', options, withOptionNames)
+    checkOptionNames('with', options, withOptionNames)
     return new ModuleCaller(this.#sender, this.#module, this.#imported, { ...this.#own, ...options })
   }
 

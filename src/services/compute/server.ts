@@ -46,8 +46,6 @@ export interface OfferOptions {
   readonly memoryMegabytesMax?: number
   /** If false, modules that other hosts send are refused. Default: true, unless `CARDUMEN_ACCEPT_CODE` is `no`. */
   readonly acceptCode?: boolean
-  /** @deprecated Use `memoryMegabytesMax`. */
-  readonly heapMegabytesMax?: number
 }
 
 /** Messages with jobs that are handled at once, and that wait beyond those. Each can contain many jobs. */

@@ -410,7 +410,9 @@ export class FileTree implements BasicFiles {
       capability: original?.capability,
       sizeBytes: original?.sizeBytes ?? 0,
       stream: (range) => this.#store.streamUnchanged(original as FileStat, range),
-      commit: async (source, { path = edited, ...given }) => {
+      commit: async (source, committed) => {
+        checkOptionNames('commit', committed, [...putNames, 'path'])
+        const { path = edited, ...given } = committed
         checkCreate(given)
         const { mode, isExecutable, isSymbolicLink } = attributesAfter(original, given)
         const options = { ...given, mode, isExecutable, isSymbolicLink }

@@ -325,8 +325,8 @@ function notOffered(path: string, destination: string): CardumenError {
   })
 }
 
-function isInForce(served: Served, use: Use): boolean {
-  return served.opens(use.capability, use) !== undefined
+function isInForce(served: Served, { capability, operation, caller }: Use): boolean {
+  return served.opens(capability, { operation, caller }) !== undefined
 }
 
 function wake(wakes: (() => void)[]): void {

@@ -26,8 +26,8 @@ const checkers = {
   weak: checkWeak,
   release: checkRelease,
   entry: checkEntry,
-  delta: (history: readonly Operation[], model: Model, options: ConsistencyOptions) =>
-    checkDelta(history, model, options.delta ?? 0, options),
+  delta: (history: readonly Operation[], model: Model, options: CheckOptions, delta: number) =>
+    checkDelta(history, model, delta, options),
 }
 export type ConsistencyName = keyof typeof checkers
 
@@ -41,7 +41,7 @@ export function checkConsistency(
   name: ConsistencyName,
   history: readonly Operation[],
   model: Model,
-  options: ConsistencyOptions = {},
+  { delta = 0, ...options }: ConsistencyOptions = {},
 ): Verdict {
-  return checkers[name](history, model, options)
+  return checkers[name](history, model, options, delta)
 }

@@ -6,7 +6,7 @@
  * considered. A change with an unknown outcome counts as finished when the last known change is. Earlier reads do not
  * matter. If no key has such a read, the verdict is undecided.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkNumber } from '../../base/option-checks.ts'
 import { textOf } from './history-values.ts'
 import { objectsOf } from './linearizable.ts'
 import type { Model } from './models/sequential-model.ts'
@@ -20,7 +20,7 @@ const plainWrites = new Set(['write', 'put', 'cas'])
 
 /** @param quietTime - in the unit of the history's times. */
 export function checkEventual(history: readonly Operation[], model: Model, quietTime = 0): Verdict {
-  warnOfNumber('quietTime', quietTime, { kind: 'number', allowsInfinity: true })
+  checkNumber('quietTime', quietTime, { kind: 'number', allowsInfinity: true })
   let judged = 0
   for (const operations of objectsOf(history).values()) {
     const finals = finalReads(operations, model, quietTime)

@@ -16,9 +16,6 @@ export interface Invocation {
   readonly value?: Json
 }
 
-/** @deprecated Use `Invocation`. */
-export type Asked = Invocation
-
 /** How an operation that threw is recorded: without effect, or with an unknown one. */
 export type Completion = 'fail' | 'info'
 

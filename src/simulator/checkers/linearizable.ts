@@ -7,7 +7,7 @@
  * `shrink-part.ts` reduces a violation to a small part of the history. If the search reaches its limit, the verdict is
  * undecided; it is never a guess.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { textOf } from './history-values.ts'
 import type { Model } from './models/sequential-model.ts'
 import { actorText, operationText, timelineText } from './operation-text.ts'
@@ -39,7 +39,8 @@ export interface CheckOptions {
 
 /** Checks that each operation seems to happen at one moment between its invocation and its return. */
 export function checkLinearizable(history: readonly Operation[], model: Model, options: CheckOptions = {}): Verdict {
-  warnOfNumber('configurationsMax', options.configurationsMax, { kind: 'count', allowsInfinity: true })
+  checkOptionNames('A check of a history', options, ['configurationsMax', 'onProgress'])
+  checkOptionalNumber('configurationsMax', options.configurationsMax, { kind: 'count', allowsInfinity: true })
   const bound = options.configurationsMax ?? configurationsMax
   let open = [...objectsOf(history)]
   for (const [, operations] of open) {

@@ -2,6 +2,7 @@
  * Checks totally ordered delivery without gaps or duplicates: all members deliver the same messages in the same order,
  * and a member that has delivered fewer has delivered a prefix. With `isComplete`, no member may have delivered fewer.
  */
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { type CertainVerdict, held, violated } from './verdict.ts'
 
 const claim = 'ordered-delivery'
@@ -16,8 +17,10 @@ export interface DeliveryLog {
 /** @param sent - all messages that may be delivered; omit it to skip this check. */
 export function checkOrderedDelivery(
   logs: readonly DeliveryLog[],
-  { sent, isComplete = false }: { readonly sent?: readonly string[]; readonly isComplete?: boolean } = {},
+  options: { readonly sent?: readonly string[]; readonly isComplete?: boolean } = {},
 ): CertainVerdict {
+  checkOptionNames('checkOrderedDelivery', options, ['sent', 'isComplete'])
+  const { sent, isComplete = false } = options
   const possible = sent === undefined ? undefined : new Set(sent)
   const longest = logs.reduce<DeliveryLog | undefined>(
     (best, each) => (best === undefined || each.delivered.length > best.delivered.length ? each : best),

@@ -2,7 +2,7 @@
  * Checks progress after faults stop: every operation that was in progress when the last fault ended, or was invoked
  * later, completes within a limit. A reported failure counts as completion; silence does not.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkNumber } from '../../base/option-checks.ts'
 import { type CertainVerdict, held, violated } from './verdict.ts'
 
 const claim = 'progress'
@@ -29,7 +29,7 @@ export function checkProgress(
   { faultsEndedMs, withinMs, endedMs }: ProgressBounds,
 ): CertainVerdict {
   for (const [name, ms] of Object.entries({ faultsEndedMs, withinMs, endedMs }))
-    warnOfNumber(name, ms, { kind: 'number', allowsInfinity: true })
+    checkNumber(name, ms, { kind: 'number', allowsInfinity: true })
   for (const { operation, invokedMs, completedMs } of attempts) {
     const dueMs = Math.max(invokedMs, faultsEndedMs) + withinMs
     if (completedMs !== undefined && completedMs <= dueMs) continue

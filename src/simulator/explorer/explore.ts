@@ -6,7 +6,7 @@
  * and the path to them remain, and a counterexample is rebuilt by following that path again. The verdict is `holds`
  * only if everything within the model's limits was explored.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { assert } from '../../base/assert.ts'
 import { CanonicalForms } from './canonical-form.ts'
 import { isWork } from './choices.ts'
@@ -56,8 +56,9 @@ export function explore(model: AnyModel, options: ExploreOptions): ExplorationRe
 
 /** Like `explore`, but pauses after every few states, so that the caller can set a deadline for each slice. */
 export function* exploring(model: AnyModel, options: ExploreOptions): Generator<void, ExplorationResult, void> {
+  checkOptionNames('explore', options, ['nowMs', 'isExact', 'onProgress'])
   for (const [name, bound] of Object.entries(model.bounds))
-    warnOfNumber(`bounds.${name}`, bound, { kind: 'count', allowsInfinity: true })
+    checkOptionalNumber(`bounds.${name}`, bound, { kind: 'count', allowsInfinity: true })
   const startMs = options.nowMs()
   const search = new Search(model, options)
   const violation = yield* search.run()

@@ -5,7 +5,7 @@
  * kind overlap, the later one applies; partitions add up. Each world decides what a loss or a cut means: a machine's
  * message is lost, while a stream's segment is retransmitted.
  */
-import { checkNumber } from '../../base/option-checks.ts'
+import { checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { Interconnect, type Traffic } from '../topologies/interconnect.ts'
 import { checkTopology, type TopologyOptions } from '../topologies/topology.ts'
@@ -32,6 +32,7 @@ export const usualNetwork: NetworkOptions = {
 
 /** Checks the network of whole members. @throws CardumenError `option-invalid`. */
 export function checkedNetwork(given: Partial<NetworkOptions> = {}): NetworkOptions {
+  checkOptionNames('network', given, ['delay', 'bytesPerMs', 'hopMs', 'topology', 'multicast'])
   const network = { ...usualNetwork, ...given }
   if (!isDistribution(network.delay))
     throw new CardumenError(

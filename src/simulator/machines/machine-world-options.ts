@@ -15,12 +15,12 @@ export interface MachineWorldOptions<State, Message, Timer, Call, Outcome, Persi
   readonly seed: number
   /** The names of all members. None runs before `start`. */
   readonly names: readonly string[]
-  readonly network?: NetworkOptions
+  readonly network?: NetworkOptions | undefined
   readonly faults?: readonly Fault[]
   /** `reliable` sends lost messages again and drops copies; `fifo` also keeps their order. Default `lossy`. */
   readonly links?: 'lossy' | 'reliable' | 'fifo'
   /** How long a disk sync takes. */
-  readonly sync?: Distribution
+  readonly sync?: Distribution | undefined
   /** Returns the initial state of a life. */
   initial(self: Address, incarnation: number, names: readonly string[]): State
   /**
@@ -34,20 +34,18 @@ export interface MachineWorldOptions<State, Message, Timer, Call, Outcome, Persi
   /** Called when the link between two members broke in both directions; messages in transit are lost. */
   onBreak?(one: Address, other: Address): void
   readonly onEvent?: (event: WorldEvent<Message, Timer, Call, Outcome, Persisted>) => void
-  /** @deprecated Use `onEvent`. */
-  readonly onSight?: (event: WorldEvent<Message, Timer, Call, Outcome, Persisted>) => void
-  readonly onTrace?: TraceHook
+  readonly onTrace?: TraceHook | undefined
   /** Returns the size of a message in bytes, for the bandwidth. */
-  sizeOf?(message: Message): number
+  readonly sizeOf?: ((message: Message) => number) | undefined
   /** Whether a message addressed to a life that has ended may reach the member's next life. */
   strays?(message: Message): boolean
   /** Returns the delay of each copy of a message, for a scripted story. Undefined leaves it to the network. */
-  fate?(from: Address, to: Address, message: Message): readonly number[] | undefined
+  readonly fate?: ((from: Address, to: Address, message: Message) => readonly number[] | undefined) | undefined
   /**
    * The order of events at the same moment. `drawn` (default): random, from the seed. `caused`: the order in which they
    * were scheduled.
    */
-  readonly order?: 'drawn' | 'caused'
+  readonly order?: 'drawn' | 'caused' | undefined
   readonly summary?: Summarize
   /** Whether clearing or setting a timer also withdraws a firing that is queued at a paused or busy member. */
   readonly hasExactTimers?: boolean
@@ -86,12 +84,3 @@ export type WorldEvent<Message, Timer, Call, Outcome, Persisted = never> =
   | { readonly kind: 'persist'; readonly member: Address; readonly record: Persisted }
   | { readonly kind: 'outcome'; readonly member: Address; readonly outcome: Outcome }
   | { readonly kind: 'started' | 'crashed' | 'paused' | 'resumed'; readonly member: Address }
-
-/** @deprecated Use `WorldEvent`. */
-export type Sight<Message, Timer, Call, Outcome, Persisted = never> = WorldEvent<
-  Message,
-  Timer,
-  Call,
-  Outcome,
-  Persisted
->

@@ -7,7 +7,7 @@
  * with the records on its disk, which are none if the machine persists nothing. The caller provides the program that
  * uses the machine (`onOutcome`, `onStarted`) and the checks. Whole members run in `MemberWorld` instead.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkDuration, checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { assert, BrokenInvariant, unreachable } from '../../base/assert.ts'
 import { type Address, address, incarnation, type MemberId, memberId, memberOf } from '../../base/identifiers.ts'
 import type { Random } from '../../base/random.ts'
@@ -26,7 +26,7 @@ import {
   isOfKind,
   networkFaultKinds,
 } from '../faults/fault.ts'
-import { NetworkConditions, usualNetwork } from '../faults/network-conditions.ts'
+import { checkedNetwork, NetworkConditions } from '../faults/network-conditions.ts'
 import { randomStream } from '../random-streams.ts'
 import { Agenda } from '../time/agenda.ts'
 import { LocalTime } from '../time/local-time.ts'
@@ -37,6 +37,30 @@ import { MachineLink } from './machine-link.ts'
 import type { MachineWorldOptions, WorldCounts } from './machine-world-options.ts'
 import { RecordDisk } from './record-disk.ts'
 import { ReliableLinks } from './reliable-links.ts'
+
+const optionNames = [
+  'machine',
+  'seed',
+  'names',
+  'network',
+  'faults',
+  'links',
+  'sync',
+  'initial',
+  'onOutcome',
+  'onStarted',
+  'onCrashed',
+  'onBreak',
+  'onEvent',
+  'onTrace',
+  'sizeOf',
+  'strays',
+  'fate',
+  'order',
+  'summary',
+  'hasExactTimers',
+] as const
+const hints: ReadonlyMap<string, string> = new Map([['onSight', 'Did you mean "onEvent"?']])
 
 interface Member<State, Message, Timer, Call, Outcome, Persisted> extends MemberParts<Persisted> {
   readonly name: string
@@ -91,18 +115,14 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
   #faultEvents = 0
 
   constructor(options: MachineWorldOptions<State, Message, Timer, Call, Outcome, Persisted>) {
+    checkOptionNames('MachineWorld', options, optionNames, hints)
     const { seed, names, links = 'lossy' } = options
-    warnOfNumber('seed', seed, { kind: 'count', least: -Infinity })
+    checkNumber('seed', seed, { kind: 'count', least: -Infinity })
     this.#reliable = links === 'lossy' ? undefined : new ReliableLinks(this, links === 'fifo')
     this.#options = options
     this.random = randomStream(seed, 'programs')
     this.#agenda = new Agenda(options.order === 'caused' ? firstInOrder : randomStream(seed, 'ties'))
-    warnOfNumber('network.bytesPerMs', options.network?.bytesPerMs, {
-      kind: 'number',
-      excludesLeast: true,
-      allowsInfinity: true,
-    })
-    this.#network = new NetworkConditions(options.network ?? usualNetwork, names)
+    this.#network = new NetworkConditions(checkedNetwork(options.network), names)
     this.#counts = {
       events: 0,
       sent: 0,
@@ -125,7 +145,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
       hasExactTimers: options.hasExactTimers === true,
       counts: this.#counts,
       nowMs: 0,
-      onEvent: options.onEvent ?? options.onSight,
+      onEvent: options.onEvent,
       syncMs: () => drawMs(options.sync ?? usualSync, syncs),
       transmit: (from, to, message, lamport) => this.#transmit(from, to, message, lamport),
       onOutcome: (member, outcome) => options.onOutcome(member, outcome),
@@ -220,13 +240,13 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
   }
 
   after(delayMs: number, run: () => void): void {
-    warnOfNumber('delayMs', delayMs)
+    checkDuration('delayMs', delayMs)
     this.#agenda.enter(this.nowMs + delayMs, run)
   }
 
   /** Runs a function at a virtual time that is not in the past. */
   at(atMs: number, run: () => void): void {
-    warnOfNumber('atMs', atMs)
+    checkDuration('atMs', atMs)
     assert(atMs >= this.nowMs, `${atMs} ms is in the past`)
     this.#agenda.enter(atMs, run)
   }
@@ -262,7 +282,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
 
   /** Runs all events up to this virtual time, or until `isDone` returns true. */
   run(untilMs: number, isDone?: () => boolean): void {
-    warnOfNumber('untilMs', untilMs)
+    checkDuration('untilMs', untilMs)
     const host = this.#host
     let events = 0
     let sinceMs = host.nowMs

@@ -17,7 +17,6 @@ export async function driveClients(world: World, clients: readonly WorldClient[]
       kind: 'duration',
       excludesLeast: true,
       allowsInfinity: true,
-      coerces: true,
     })
     const name = `${member}.${clients.slice(0, index + 1).filter((each) => each.member === member).length}`
     await repeatOn(world, member, pauseMsMax, async () => {

@@ -4,7 +4,7 @@
  * Every wait of the director is an event on the timeline. When the timeline is empty, there is therefore nothing left
  * that the director could be waiting for. Open waits are recorded, so that the report of a stuck run can list them.
  */
-import { checkNumber } from '../../base/option-checks.ts'
+import { checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
 import type { System } from '../../services/system.ts'
@@ -115,11 +115,10 @@ export class DirectedWorld implements SimulationWorld {
     })
   }
 
-  async until(
-    condition: () => boolean,
-    { withinMs, what = 'a condition' }: { readonly withinMs: number; readonly what?: string },
-  ): Promise<void> {
-    checkNumber('withinMs', withinMs, { kind: 'duration', allowsInfinity: true, coerces: true })
+  async until(condition: () => boolean, options: { readonly withinMs: number; readonly what?: string }): Promise<void> {
+    checkOptionNames('until', options, ['withinMs', 'what'])
+    const { withinMs, what = 'a condition' } = options
+    checkNumber('withinMs', withinMs, { kind: 'duration', allowsInfinity: true })
     const endMs = this.nowMs + withinMs
     const wait = {}
     this.#log.waits.set(wait, what)
@@ -137,7 +136,9 @@ export class DirectedWorld implements SimulationWorld {
     }
   }
 
-  async calm({ withinMs = calmMsDefault }: { readonly withinMs?: number } = {}): Promise<void> {
+  async calm(options: { readonly withinMs?: number } = {}): Promise<void> {
+    checkOptionNames('calm', options, ['withinMs'])
+    const { withinMs = calmMsDefault } = options
     const overMs = this.#lastFaultMs + settleMs
     if (this.nowMs < overMs) await this.sleep(overMs - this.nowMs)
     await this.until(() => this.#world.isWhole, { withinMs, what: 'all members to be ready again' })

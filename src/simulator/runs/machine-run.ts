@@ -66,8 +66,10 @@ export abstract class MachineRun<State, Message, Timer, Call, Outcome extends { 
     this.plan = plan
     this.options = options
     this.names = memberNames(plan.members)
+    const { machine, onTrace } = options
     this.world = new MachineWorld({
-      ...options,
+      machine,
+      onTrace,
       ...traffic,
       network: { ...(traffic.network ?? usualNetwork), ...topologyOf(plan) },
       seed: plan.seed,

@@ -8,10 +8,10 @@
  */
 import { deserializeValue, serializeValue } from '../sending/serialized.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
-import { checkBytes, checkCount, warnOfNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkBytes, checkCount, checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { isShareable, pack, type Packed, type Shareable } from '../sending/shareable.ts'
 import { assertMayBlock } from '../waiting/block.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
 import { aligned, claimMemory, HEADER_BYTES, LINE_BYTES, type Region, type Placement } from './claimed-memory.ts'
 import { Doorbell } from './shared-doorbell.ts'
 import { NumberQueue, slotsFor } from './number-queue.ts'
@@ -58,7 +58,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
   readonly #roomBell: Doorbell
 
   private constructor(of: QueueOf, bytesMax: number, options: QueueOptions) {
-    warnOfUnknownOptions('BoundedQueue', options, ['capacity', 'memory', 'offsetBytes'])
+    checkOptionNames('BoundedQueue', options, ['capacity', 'memory', 'offsetBytes'])
     if (of !== 'numbers') checkCount(of === 'bytes' ? 'bytesMax' : 'valueBytesMax', bytesMax, 1, itemBytesMax)
     this.#of = of
     this.#bytesMax = bytesMax
@@ -91,7 +91,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
 
   /** Bytes that a queue needs when it is placed in existing memory. `bytesMax` is undefined for numbers. */
   static bytesNeeded(capacity: number, bytesMax?: number): number {
-    warnOfNumber('bytesMax', bytesMax, { kind: 'count' })
+    checkOptionalNumber('bytesMax', bytesMax, { kind: 'count' })
     return sizeOf(capacityOf({ capacity }), bytesMax)
   }
 
@@ -126,6 +126,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, as `tryPut`
    */
   put(item: T, options: WaitOptions = {}): void {
+    checkWaitOptions(options)
     assertMayBlock('BoundedQueue.put', 'queue.putAsync()')
     deadlineOf(options)
     const encoded = this.#encode(item)
@@ -137,6 +138,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`
    */
   take(options: WaitOptions = {}): T {
+    checkWaitOptions(options)
     assertMayBlock('BoundedQueue.take', 'queue.takeAsync()')
     deadlineOf(options)
     const taken = this.#itemsBell.waitFor(() => this.#tryTakeEncoded(), options)
@@ -148,6 +150,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
    * @throws CardumenError `timed-out`, `cancelled`, as `tryPut`
    */
   async putAsync(item: T, options: AsyncWaitOptions = {}): Promise<void> {
+    checkWaitOptions(options)
     const encoded = this.#encode(item)
     const kept = typeof encoded === 'number' ? encoded : new Uint8Array(encoded)
     await this.#roomBell.waitForAsync(() => this.#tryPutEncoded(kept) || undefined, options)
@@ -155,6 +158,7 @@ export class BoundedQueue<T = unknown> implements Shareable {
 
   /** @throws CardumenError `timed-out`, `cancelled`, `closed` */
   async takeAsync(options: AsyncWaitOptions = {}): Promise<T> {
+    checkWaitOptions(options)
     const taken = await this.#itemsBell.waitForAsync(() => this.#tryTakeEncoded(), options)
     return this.#decode(taken)
   }

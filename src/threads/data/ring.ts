@@ -14,10 +14,10 @@
  * while writing it was not published and is lost.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkBytes, checkCount, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkBytes, checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { assertMayBlock } from '../waiting/block.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
 import { claimMemory, HEADER_BYTES, LINE_BYTES, type Placement } from './claimed-memory.ts'
 import { Doorbell } from './shared-doorbell.ts'
 import { MessageCopier } from './message-copier.ts'
@@ -75,7 +75,7 @@ export class Ring implements Shareable {
 
   /** @throws CardumenError `option-invalid`, `memory-too-small` */
   constructor(options: RingOptions = {}) {
-    warnOfUnknownOptions('Ring', options, ['capacityBytes', 'memory', 'offsetBytes'])
+    checkOptionNames('Ring', options, ['capacityBytes', 'memory', 'offsetBytes'])
     this.capacityBytes = capacityOf(options)
     const needed = PREFIX_BYTES + this.capacityBytes
     const { memory, offsetBytes } = claimMemory(options, `ring of ${this.capacityBytes} bytes`, needed)
@@ -159,6 +159,7 @@ export class Ring implements Shareable {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, as `tryWrite`
    */
   write(bytes: Uint8Array, options: WaitOptions = {}): void {
+    checkWaitOptions(options)
     assertMayBlock('Ring.write', 'ring.writeAsync()')
     deadlineOf(options)
     if (this.tryWrite(bytes)) return
@@ -170,6 +171,7 @@ export class Ring implements Shareable {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, as `tryRead`
    */
   read(into: Uint8Array, options: WaitOptions = {}): number {
+    checkWaitOptions(options)
     assertMayBlock('Ring.read', 'ring.readAsync()')
     deadlineOf(options)
     const length = this.tryRead(into)
@@ -182,11 +184,13 @@ export class Ring implements Shareable {
    * @throws CardumenError `timed-out`, `cancelled`, as `tryWrite`
    */
   async writeAsync(bytes: Uint8Array, options: AsyncWaitOptions = {}): Promise<void> {
+    checkWaitOptions(options)
     await this.#writerBell.waitForAsync(() => this.tryWrite(bytes) || undefined, options)
   }
 
   /** Resolves to the length of the message. @throws CardumenError `timed-out`, `cancelled`, as `tryRead` */
   async readAsync(into: Uint8Array, options: AsyncWaitOptions = {}): Promise<number> {
+    checkWaitOptions(options)
     return await this.#readerBell.waitForAsync(() => this.tryRead(into), options)
   }
 

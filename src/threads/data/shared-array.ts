@@ -12,7 +12,7 @@
  * separate accesses.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
-import { checkCount, warnOfNumber } from '../../base/option-checks.ts'
+import { checkCount, checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { findMemory, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
 import { bytesOf, isInteger, type NumberKind, type ValueOf, type ViewOf, viewOf } from './number-kinds.ts'
@@ -36,6 +36,7 @@ export class SharedArray<K extends NumberKind = Exclude<NumberKind, 'bigint64' |
    * @throws CardumenError `option-invalid`, `memory-too-small`
    */
   constructor(kind: K, length: number, placement: Placement = {}) {
+    checkOptionNames('SharedArray', placement, ['memory', 'offsetBytes'])
     checkCount('length', length, 0, memoryBytesMax)
     const { memory, offsetBytes } = findMemory(placement, SharedArray.bytesNeeded(kind, length), bytesOf(kind))
     this.kind = kind
@@ -44,7 +45,7 @@ export class SharedArray<K extends NumberKind = Exclude<NumberKind, 'bigint64' |
   }
 
   static bytesNeeded(kind: NumberKind, length: number): number {
-    warnOfNumber('length', length, { kind: 'count' })
+    checkNumber('length', length, { kind: 'count' })
     return bytesOf(kind) * length
   }
 
@@ -174,6 +175,6 @@ export class SharedArray<K extends NumberKind = Exclude<NumberKind, 'bigint64' |
 }
 
 /** Rebuilds the array in the thread that received it. */
-export function unpackSharedArray(state: SharedArrayState): SharedArray<NumberKind> {
-  return new SharedArray(state.kind, state.length, state)
+export function unpackSharedArray({ kind, length, ...placement }: SharedArrayState): SharedArray<NumberKind> {
+  return new SharedArray(kind, length, placement)
 }

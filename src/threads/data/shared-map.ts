@@ -8,7 +8,7 @@
  * changed meanwhile. The map does not grow: a new key in a full map is refused with `capacity-reached`.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { claimMemory, HEADER_BYTES, type Placement } from './claimed-memory.ts'
 import { type Cell, type KeysOf, keyCell, type ValuesOf, valueCell } from './map-cells.ts'
@@ -53,6 +53,7 @@ export class SharedMap<K extends KeysOf = KeysOf, V extends ValuesOf = ValuesOf>
 
   /** @throws CardumenError `option-invalid`, `memory-too-small` */
   constructor(options: MapOptions<K, V>) {
+    checkOptionNames('SharedMap', options, ['capacity', 'keys', 'values', 'memory', 'offsetBytes'])
     const { capacity, keys, values } = options
     const sizeBytes = SharedMap.bytesNeeded(options)
     this.capacity = capacity

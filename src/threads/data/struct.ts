@@ -10,7 +10,7 @@
  * `row.atomic` makes such a change in one step, for integer fields. docs/guides/threads/shared-memory.md says which fields can tear.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
-import { checkCount, warnOfNumber } from '../../base/option-checks.ts'
+import { checkCount, checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { claimMemory, HEADER_BYTES, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
 import { isInteger } from './number-kinds.ts'
@@ -47,7 +47,7 @@ export class StructType<S extends Schema> {
 
   /** Bytes that `length` rows need, including the header. */
   bytesNeeded(length: number): number {
-    warnOfNumber('length', length, { kind: 'count' })
+    checkNumber('length', length, { kind: 'count' })
     return HEADER_BYTES + this.#classes.layout.rowBytes * length
   }
 
@@ -56,6 +56,7 @@ export class StructType<S extends Schema> {
    * `memory-too-small`.
    */
   array(length: number, placement: Placement = {}): SharedStruct<S> {
+    checkOptionNames('array', placement, ['memory', 'offsetBytes'])
     checkCount('length', length, 1, memoryBytesMax)
     return new SharedStruct(this, this.#classes, length, placement)
   }

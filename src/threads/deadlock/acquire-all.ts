@@ -9,13 +9,21 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { Hold, type Lockable } from '../waiting/lock-hold.ts'
-import { type AsyncWaitOptions, cancelled, countdown, timedOut, type WaitOptions } from '../waiting/wait-options.ts'
+import {
+  type AsyncWaitOptions,
+  cancelled,
+  checkWaitOptions,
+  countdown,
+  timedOut,
+  type WaitOptions,
+} from '../waiting/wait-options.ts'
 
 /**
  * Blocks until this thread holds all the locks. Disposing the result releases them once, in reverse order.
  * @throws CardumenError as `acquire` of the locks does (then none is held); `option-invalid` if a lock is listed twice
  */
 export function acquireAll(locks: readonly Lockable[], options?: WaitOptions): Disposable {
+  checkWaitOptions(options)
   assertDistinct(locks)
   const remaining = countdown(options)
   for (let next = locks[0]; next !== undefined;) {
@@ -28,6 +36,7 @@ export function acquireAll(locks: readonly Lockable[], options?: WaitOptions): D
 
 /** Like `acquireAll`, but awaitable. A lock that is held counts as busy, even if a task of this thread holds it. */
 export async function acquireAllAsync(locks: readonly Lockable[], options?: AsyncWaitOptions): Promise<Disposable> {
+  checkWaitOptions(options)
   assertDistinct(locks)
   const remaining = countdown(options)
   for (let next = locks[0]; next !== undefined;) {

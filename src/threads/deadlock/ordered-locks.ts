@@ -20,7 +20,7 @@ import {
   noteAcquire,
 } from '../../protocols/deadlock/lock-order.ts'
 import { Holdable, type Lockable } from '../waiting/lock-hold.ts'
-import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from '../waiting/wait-options.ts'
 
 /** How often each lock is held. */
 type Held = Map<OrderedLock, number>
@@ -79,6 +79,7 @@ export class OrderedLock extends Holdable implements Lockable {
 
   /** @throws CardumenError `order-violated`; and as the lock does */
   acquire(options?: WaitOptions): void {
+    checkWaitOptions(options)
     this.#check()
     this.#lock.acquire(options)
     this.#count()
@@ -86,6 +87,7 @@ export class OrderedLock extends Holdable implements Lockable {
 
   /** @throws CardumenError `order-violated`; and as the lock does */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     this.#check()
     await this.#lock.acquireAsync(options)
     this.#count()

@@ -6,7 +6,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type Amounts, type Bank, claim, openBank, release, request } from '../../protocols/deadlock/banker.ts'
-import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from '../waiting/wait-options.ts'
 import { accepted } from './resource-bank.ts'
 
 interface BankConnection {
@@ -37,11 +37,13 @@ export class ResourceClient implements Disposable {
    * `option-invalid`; `closed` if the manager is closed meanwhile
    */
   request(amounts: Amounts, options?: WaitOptions): void {
+    checkWaitOptions(options)
     this.#bank.request(amounts, options, () => this.#onGranted(amounts))
   }
 
   /** Like `request`, but awaitable. @throws CardumenError also `cancelled`; `closed` if the client leaves meanwhile */
   async requestAsync(amounts: Amounts, options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     await this.#bank.requestAsync(amounts, options, () => this.#onGranted(amounts))
   }
 

@@ -12,7 +12,7 @@
  * because the banker relies on it.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount, checkOptionalName } from '../../base/option-checks.ts'
+import { checkCount, checkOptionalName, checkOptionNames } from '../../base/option-checks.ts'
 import { type Amounts, bankLimits, openBank } from '../../protocols/deadlock/banker.ts'
 import { self } from '../memory/parties.ts'
 import { askService, askServiceNow, tell } from '../running/service-client.ts'
@@ -77,6 +77,7 @@ export class ResourceManager extends Primitive {
    * `option-invalid`, `closed`, `interrupted`
    */
   claim(most: Amounts, options: { readonly name?: string } = {}): ResourceClient {
+    checkOptionNames('claim', options, ['name'])
     checkOptionalName(options.name)
     const { remote } = this.#site
     if (remote !== undefined) return this.#remoteClient(remote, most, remote.askNow('claim', { most, ...options }))

@@ -5,7 +5,7 @@
  * the watching; this function starts it and receives its notices.
  */
 import { MessageChannel } from 'node:worker_threads'
-import { checkFlag, checkNumber, checkOneOf, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkFlag, checkNumber, checkOneOf, checkOptionNames } from '../../base/option-checks.ts'
 import type { VictimRule } from '../../protocols/deadlock/choose-victim.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -42,7 +42,7 @@ let watchesBegun = 0
  * exists yet or a handler is given
  */
 export function watchDeadlocks(options: WatchDeadlocksOptions = {}): Disposable {
-  warnOfUnknownOptions('watchDeadlocks', options, ['policy', 'victim', 'raiseSuspected', 'everyMs', 'onDeadlock'])
+  checkOptionNames('watchDeadlocks', options, ['policy', 'victim', 'raiseSuspected', 'everyMs', 'onDeadlock'])
   const { policy = 'report', victim = 'youngest', raiseSuspected = false, everyMs = everyMsDefault } = options
   checkOneOf('policy', policy, ['ignore', 'report', 'raise'])
   checkOneOf('victim', victim, ['youngest', 'least-held'])

@@ -6,11 +6,11 @@
  * dispatcher and a pipeline. All are made of pools.
  */
 import { holdSource } from '../../base/held-source.ts'
-import { checkCount, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { deadlineOf, type WaitOptions, warnOfWaitOptions } from '../waiting/wait-options.ts'
+import { checkWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
 import { Pool } from './pool.ts'
 import { usableThreads } from '../../os/container.ts'
 
@@ -61,6 +61,7 @@ export class Organisation<Request, Answer> implements AsyncDisposable {
    * @throws CardumenError `try-again` if there are too many unanswered requests, `timed-out`, `closed`, `thread-exited`
    */
   async submit(request: Request, options: WaitOptions = {}): Promise<Answer> {
+    checkWaitOptions(options)
     if (this.#requests >= this.#requestsMax)
       throw new CardumenError('try-again', `The limit of ${this.#requestsMax} unanswered requests has been reached.`)
     this.#requests++
@@ -112,7 +113,7 @@ export function team<Request, Answer>(
   name: string,
   options: TeamOptions = {},
 ): Organisation<Request, Answer> {
-  warnOfUnknownOptions('team', options, ['name', 'requestsMax', 'threads'])
+  checkOptionNames('team', options, ['name', 'requestsMax', 'threads'])
   const requestsMax = requestsMaxOf(options)
   const { name: poolName = 'team', threads = usableThreads() } = options
   const pool = new Pool(module, { name: poolName, threads, queueMax: requestsMax })
@@ -135,7 +136,7 @@ export function dispatcher<Request, Answer>(
   name: string,
   options: TeamOptions = {},
 ): Organisation<Request, Answer> {
-  warnOfUnknownOptions('dispatcher', options, ['name', 'requestsMax', 'threads'])
+  checkOptionNames('dispatcher', options, ['name', 'requestsMax', 'threads'])
   const requestsMax = requestsMaxOf(options)
   const { name: poolName = 'dispatcher', threads = usableThreads() } = options
   const url = moduleUrl(module)
@@ -162,7 +163,7 @@ export function pipeline<Request, Answer>(
   stages: readonly Stage[],
   options: OrganisationOptions = {},
 ): Organisation<Request, Answer> {
-  warnOfUnknownOptions('pipeline', options, ['name', 'requestsMax'])
+  checkOptionNames('pipeline', options, ['name', 'requestsMax'])
   const requestsMax = requestsMaxOf(options)
   if (stages.length < 1 || stages.length > stagesMax)
     throw new CardumenError(
@@ -174,7 +175,6 @@ export function pipeline<Request, Answer>(
     (stage) => new Pool(stage.module, { name: `${name} ${stage.name}`, threads: 1, queueMax: requestsMax }),
   )
   return new Organisation(pools, requestsMax, async (request, wait) => {
-    warnOfWaitOptions(wait)
     const deadlineMs = deadlineOf(wait)
     let value: unknown = request
     for (const [index, stage] of stages.entries()) {

@@ -5,7 +5,7 @@
  */
 import type { Transferable } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import type { ProgressOptions } from '../sending/function-output.ts'
 import type { AsyncWaitOptions } from '../waiting/wait-options.ts'
 import { usableThreads } from '../../os/container.ts'
@@ -66,7 +66,7 @@ export interface PoolSettings {
 
 /** @throws CardumenError `option-invalid` */
 export function settingsOf(options: PoolOptions): PoolSettings {
-  warnOfUnknownOptions('Pool', options, [
+  checkOptionNames('Pool', options, [
     'name',
     'threads',
     'threadsMin',

@@ -8,7 +8,7 @@
  * A pool keeps the process alive only while it has tasks. It does not retry a task whose thread died.
  */
 import { setImmediate } from 'node:timers/promises'
-import { warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import type { WorkerEnd } from '../../os/workers/program-worker.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
@@ -204,7 +204,7 @@ export class Pool implements AsyncDisposable {
   #enqueue(name: string, args: readonly unknown[], options: TaskOptions, wanted?: WantedOutput): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (options !== noOptions) {
-        warnOfUnknownOptions('with', options, taskOptionNames)
+        checkOptionNames('with', options, taskOptionNames)
         deadlineOf(options)
       }
       const task = new PoolTask(name, args, options, resolve)

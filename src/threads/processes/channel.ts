@@ -13,7 +13,7 @@
  * the first waiting thread. So waking costs nothing if no thread waits, and the deadlock detector sees which threads wait
  * for messages.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkOptionalNumber } from '../../base/option-checks.ts'
 import { deserializeValue, serializeValue } from '../sending/serialized.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { BoundedQueue, unpackBoundedQueue } from '../data/bounded-queue.ts'
@@ -25,7 +25,7 @@ import { serve } from '../sending/remote.ts'
 import { pack, type Unpack } from '../sending/shareable.ts'
 import { assertMayBlock, block, blockAsync, type Waiting } from '../waiting/block.ts'
 import { existing, newHandle, Primitive, type PrimitiveState, Site } from '../waiting/site.ts'
-import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from '../waiting/wait-options.ts'
 import { raiseAll, raising, wakeAll, wakeFirst } from '../waiting/wait-table.ts'
 
 /** The options of a `Channel`. */
@@ -91,7 +91,8 @@ export class Channel<Message = unknown> extends Primitive {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`, `cannot-travel`, `too-large`
    */
   send(message: Message, options: WaitOptions = {}): void {
-    warnOfNumber('timeoutMs', options?.timeoutMs)
+    checkWaitOptions(options)
+    checkOptionalNumber('timeoutMs', options?.timeoutMs)
     const { remote } = this.#site
     const bytes = written(message)
     if (remote === undefined && this.#tryPut(bytes)) return
@@ -102,6 +103,7 @@ export class Channel<Message = unknown> extends Primitive {
 
   /** Like `send`, but awaits instead of blocking. */
   async sendAsync(message: Message, options: AsyncWaitOptions = {}): Promise<void> {
+    checkWaitOptions(options)
     const bytes = written(message)
     await (this.#site.remote?.ask('send', bytes, options) ?? blockAsync(self(), this.#putting(bytes), options))
   }
@@ -118,6 +120,7 @@ export class Channel<Message = unknown> extends Primitive {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `closed`
    */
   receive(options: WaitOptions = {}): Message {
+    checkWaitOptions(options)
     const { remote } = this.#site
     const present = remote !== undefined ? undefined : this.#tryTake()
     if (present !== undefined) return read<Message>(present)
@@ -130,6 +133,7 @@ export class Channel<Message = unknown> extends Primitive {
 
   /** Like `receive`, but awaits instead of blocking. */
   async receiveAsync(options: AsyncWaitOptions = {}): Promise<Message> {
+    checkWaitOptions(options)
     return read<Message>(await (this.#site.remote?.ask('receive', undefined, options) ?? this.#take(self(), options)))
   }
 

@@ -23,10 +23,10 @@ import { Holdable } from '../waiting/lock-hold.ts'
 import {
   type AsyncWaitOptions,
   cancelled,
+  checkWaitOptions,
   deadlineOf,
   timedOut,
   type WaitOptions,
-  warnOfWaitOptions,
 } from '../waiting/wait-options.ts'
 import { currentProcess } from './current-process.ts'
 import { holderOfRemoved } from './removed-lock-file.ts'
@@ -96,7 +96,7 @@ export class FileLock extends Holdable implements Shareable {
    * the lock
    */
   acquire(options: WaitOptions = {}): void {
-    warnOfWaitOptions(options)
+    checkWaitOptions(options)
     const deadline = deadlineOf(options)
     assertMayBlock(`acquire() of ${this.#title}`, 'lock.acquireAsync()')
     if (this.#isHeld)
@@ -111,7 +111,7 @@ export class FileLock extends Holdable implements Shareable {
 
   /** Like `acquire`, but awaits instead of blocking. @throws CardumenError `timed-out`, `cancelled`, `holder-died` */
   async acquireAsync(options: AsyncWaitOptions = {}): Promise<void> {
-    warnOfWaitOptions(options)
+    checkWaitOptions(options)
     const deadline = deadlineOf(options)
     const { signal } = options
     const startedMs = performance.now()

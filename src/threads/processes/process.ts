@@ -13,13 +13,13 @@ import type { ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
 import process from 'node:process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { safeText } from '../../base/safe-text.ts'
 import { compileCacheFolder } from '../../os/compile-cache.ts'
 import { findPreloadsOfEnvironment, inheritedArguments } from '../../os/node-arguments.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type AsyncWaitOptions, warnOfWaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions } from '../waiting/wait-options.ts'
 import { within } from './deadline.ts'
 import { unpackNow } from '../sending/arguments.ts'
 import { failureOf } from '../sending/function-outcome.ts'
@@ -70,7 +70,7 @@ export class Process<Result = unknown> {
    * @throws CardumenError `cannot-travel` for arguments that cannot be copied to another process.
    */
   constructor(module: URL | string, functionName: string, options: ProcessOptions = {}) {
-    warnOfUnknownOptions('Process', options, ['name', 'args', 'daemon', 'env', 'workingFolder', 'onProgress'])
+    checkOptionNames('Process', options, ['name', 'args', 'daemon', 'env', 'workingFolder', 'onProgress'])
     this.name = options.name ?? `process ${++startedCount}`
     this.daemon = options.daemon ?? false
     const args = packForProcess(options.args ?? [], functionName)
@@ -142,7 +142,7 @@ export class Process<Result = unknown> {
    * continues), `thread-state` (not started)
    */
   async joinAsync(options: AsyncWaitOptions = {}): Promise<Result> {
-    warnOfWaitOptions(options)
+    checkWaitOptions(options)
     const child = this.#child
     if (child === undefined) throw new CardumenError('thread-state', `${this.#title} was not started.`)
     this.#joining++
@@ -153,11 +153,6 @@ export class Process<Result = unknown> {
     } finally {
       if (--this.#joining === 0 && this.daemon) child.unref()
     }
-  }
-
-  /** @deprecated Use `joinAsync`. */
-  join(options?: AsyncWaitOptions): Promise<Result> {
-    return this.joinAsync(options)
   }
 
   /** Asks the process to end (SIGTERM). Does nothing if it has ended. */

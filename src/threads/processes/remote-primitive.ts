@@ -12,7 +12,7 @@ import { whenLong } from '../waiting/block.ts'
 import { askService, askServiceBlocking, askServiceNow } from '../running/service-client.ts'
 import type { Remote } from '../sending/remote.ts'
 import type { Packed } from '../sending/shareable.ts'
-import { type AsyncWaitOptions, deadlineOf, type WaitOptions, warnOfWaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, deadlineOf, type WaitOptions } from '../waiting/wait-options.ts'
 import { currentProcess } from './current-process.ts'
 import { type HomeReference, settledOperation } from './home-messages.ts'
 import type { RemoteOperation } from './cross-process-operations.ts'
@@ -102,7 +102,6 @@ export class RemotePrimitive implements Remote {
   }
 
   #operation(operation: string, argument: unknown, options: WaitOptions, isBlocking: boolean): RemoteOperation {
-    warnOfWaitOptions(options)
     deadlineOf(options)
     const { home, number, name } = this.#state
     const { timeoutMs } = options

@@ -10,14 +10,14 @@ import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process'
 import type { Socket } from 'node:net'
 import process from 'node:process'
 import type { Readable, Writable } from 'node:stream'
-import { warnOfNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { outputsRead } from '../../os/child-outputs.ts'
 import { onChildExit, signalNumber } from '../../os/child-exit.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
 import { leaveRemovedFolder } from '../../os/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { type AsyncWaitOptions, deadlineOf, warnOfWaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, deadlineOf } from '../waiting/wait-options.ts'
 import { within } from './deadline.ts'
 import { lines } from './stream-lines.ts'
 
@@ -71,7 +71,7 @@ const runOptionNames = [
 
 /** Starts the program without waiting for it to end. @throws CardumenError `process-failed`, `option-invalid` */
 export function popen(command: string, args: readonly string[] = [], options: PopenOptions = {}): Program {
-  warnOfUnknownOptions('popen', options, ['stdin', 'stdout', 'stderr', 'workingFolder', 'env'])
+  checkOptionNames('popen', options, ['stdin', 'stdout', 'stderr', 'workingFolder', 'env'])
   const { stdin = 'pipe', stdout = 'pipe', stderr = 'pipe', workingFolder: cwd, env } = options
   return new Program(command, startChild(`"${command}"`, command, args, { stdio: [stdin, stdout, stderr], cwd, env }))
 }
@@ -163,14 +163,9 @@ export class Program {
    * Waits until the program has ended. If the wait ends early, the program continues.
    * @throws CardumenError `process-failed` (there is no such program), `timed-out`, `cancelled`
    */
-  waitAsync(options: AsyncWaitOptions = {}): Promise<Exit> {
-    warnOfWaitOptions(options)
-    return within(() => this.#ended, `${this.#title} to end`, options)
-  }
-
-  /** @deprecated Use `waitAsync`. */
-  wait(options?: AsyncWaitOptions): Promise<Exit> {
-    return this.waitAsync(options)
+  async waitAsync(options: AsyncWaitOptions = {}): Promise<Exit> {
+    checkWaitOptions(options)
+    return await within(() => this.#ended, `${this.#title} to end`, options)
   }
 
   /** Returns how the program ended, or undefined while it runs. @throws CardumenError `process-failed` */
@@ -288,8 +283,8 @@ export async function run(
   args: readonly string[] = [],
   options: RunOptions = {},
 ): Promise<RunResult<string | Uint8Array>> {
-  warnOfUnknownOptions('run', options, runOptionNames)
-  warnOfNumber('outputBytesMax', options.outputBytesMax, { kind: 'count', allowsInfinity: true })
+  checkOptionNames('run', options, runOptionNames)
+  checkOptionalNumber('outputBytesMax', options.outputBytesMax, { kind: 'count', allowsInfinity: true })
   const {
     output = 'text',
     input,

@@ -14,7 +14,7 @@
  */
 import { threadId } from 'node:worker_threads'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import { afterDeath, type Register, type RegisterProgram } from '../../protocols/shared-memory/register-program.ts'
 import { hiddenLife, isCertainlyDead, lifeNamespace, ownLife, pidOfLife } from '../../os/process-life.ts'
 import { RegisterFile } from './register-file.ts'
@@ -56,6 +56,8 @@ export class CustomerTable {
 
   /** @throws CardumenError `option-invalid` */
   constructor(program: RegisterProgram, source: RegisterLockOptions | TableState) {
+    if (!('buffer' in source || 'path' in source))
+      checkOptionNames(`The new ${program.name} lock`, source, ['customers', 'processes'])
     const { customers } = source
     checkCount(`The number of customers of ${program.name}`, customers, 1, program.customersMax)
     this.program = program

@@ -15,6 +15,7 @@ import { Holdable } from '../waiting/lock-hold.ts'
 import {
   type AsyncWaitOptions,
   cancelled,
+  checkWaitOptions,
   deadlineOf,
   isAborted,
   isPast,
@@ -71,6 +72,7 @@ export class LockCustomer extends Holdable {
    * `closed`
    */
   acquire(options?: WaitOptions): void {
+    checkWaitOptions(options)
     assertMayBlock('Acquiring this lock', 'customer.acquireAsync()')
     const deadline = this.#begin(options)
     let rests = 0
@@ -82,6 +84,7 @@ export class LockCustomer extends Holdable {
 
   /** Like `acquire`, but awaitable. An abort is noticed at the next read, some milliseconds later. */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     const signal = options?.signal
     if (isAborted(signal)) throw cancelled('the lock', signal)
     const deadline = this.#begin(options)

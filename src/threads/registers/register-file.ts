@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../base/option-checks.ts'
 import { pack, type Packed, type Shareable, type Unpack } from '../sending/shareable.ts'
 import { assertRegister, type Registers } from './shared-registers.ts'
 
@@ -53,6 +53,7 @@ export class RegisterFile implements Registers, Shareable {
    * @throws CardumenError `option-invalid`, `state-unwritable` (no such file, no permission), `disk-full`
    */
   constructor(source: RegisterFileOptions | RegisterFileState) {
+    if (!('path' in source)) checkOptionNames('RegisterFile', source, ['registers', 'folder'])
     this.#isOwner = 'registers' in source
     this.path = 'registers' in source ? newPath(source) : source.path
     this.#handle = 'registers' in source ? make(this.path, source.registers) : open(this.path)

@@ -15,6 +15,7 @@
  * once, one of the two values must remain, and no read may be torn. Aligned 8-byte accesses behave like that on the
  * machines we know.
  */
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { bakery } from '../../protocols/shared-memory/bakery.ts'
 import { dekker } from '../../protocols/shared-memory/dekker.ts'
 import { peterson } from '../../protocols/shared-memory/peterson.ts'
@@ -49,6 +50,7 @@ export abstract class RegisterLock implements Shareable {
    * @throws CardumenError `option-invalid`; `not-owner` if the identifier is taken
    */
   customer(identifier: number, options?: CustomerOptions): LockCustomer {
+    checkOptionNames('customer', options ?? {}, ['onPhase'])
     return new LockCustomer(this.#table, identifier, options)
   }
 

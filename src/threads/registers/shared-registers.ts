@@ -7,7 +7,7 @@
  * an order that all threads agree on. Plain reads would not work: the compiler may move them out of a loop that waits
  * for a change.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkNumber } from '../../base/option-checks.ts'
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 
 /** Numbered words that several parties read and write. */
@@ -41,7 +41,7 @@ export class SharedRegisters implements Registers {
   readonly #words: Int32Array<SharedArrayBuffer>
 
   constructor(source: number | SharedArrayBuffer) {
-    if (typeof source !== 'object') warnOfNumber('The number of registers', source, { kind: 'count' })
+    if (typeof source !== 'object') checkNumber('The number of registers', source, { kind: 'count' })
     this.buffer = typeof source === 'number' ? new SharedArrayBuffer(source * Int32Array.BYTES_PER_ELEMENT) : source
     this.#words = new Int32Array(this.buffer)
     this.count = this.#words.length

@@ -7,7 +7,7 @@
  * join, any number of times.
  */
 import { MessageChannel, MessagePort, type Transferable } from 'node:worker_threads'
-import { checkCount, checkNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkCount, checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import { leaveRemovedFolder } from '../../os/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -21,7 +21,7 @@ import { failureOf } from '../sending/function-outcome.ts'
 import { OutputReader, type ProgressOptions } from '../sending/function-output.ts'
 import { assertMayBlock, block, blockAsync, type Waiting } from '../waiting/block.ts'
 import { isPartySuspended, pauseWhileSuspended, resumeParty, suspendParty } from '../waiting/suspension.ts'
-import type { AsyncWaitOptions, WaitOptions } from '../waiting/wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from '../waiting/wait-options.ts'
 import { interruptParty } from '../waiting/wait-table.ts'
 import { addThread, nextThreadId } from './current-thread.ts'
 import { prepareToUnpack } from './own-line.ts'
@@ -166,6 +166,7 @@ export class Thread<Result = unknown> implements Shareable {
    * `thread-state`
    */
   join(options?: WaitOptions): Result {
+    checkWaitOptions(options)
     assertMayBlock(`Thread.join of "${this.name}"`, 'thread.joinAsync()')
     const key = this.#joinable()
     block(self(), this.#waiting(key), options)
@@ -178,6 +179,7 @@ export class Thread<Result = unknown> implements Shareable {
    * @throws CardumenError also `cancelled`
    */
   async joinAsync(options?: AsyncWaitOptions): Promise<Result> {
+    checkWaitOptions(options)
     const key = this.#joinable()
     await blockAsync(self(), this.#waiting(key), options)
     this.#outcome ??= (await askService('outcome', key.id)) as Outcome
@@ -328,7 +330,7 @@ function inPort(packed: PackedArguments, transfer: readonly Transferable[]): Mes
 
 /** Checked at run time too, for programs without type checking: the error then appears where the mistake is. */
 function checkOptions(functionName: unknown, options: ThreadOptions): void {
-  warnOfUnknownOptions('Thread', options, [
+  checkOptionNames('Thread', options, [
     'name',
     'args',
     'transfer',
@@ -355,6 +357,5 @@ function checkOptions(functionName: unknown, options: ThreadOptions): void {
       kind: 'number',
       excludesLeast: true,
       allowsInfinity: true,
-      coerces: true,
     })
 }

@@ -9,7 +9,7 @@
  * async function that awaits a promise without telling the scheduler, which then regards it as running.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkOptionNames } from '../../base/option-checks.ts'
 import type { Schedule } from '../../protocols/scheduling/schedule-record.ts'
 import { noTask, RuleDriver, type RuleOptions } from './rule-driver.ts'
 import { type Reports, ScheduledJob, type Work } from './scheduled-job.ts'
@@ -110,7 +110,7 @@ export class CooperativeScheduler {
    * @throws CardumenError `option-invalid`, `capacity-reached`.
    */
   start<Result>(work: Work<Result>, options: WorkOptions = {}): ScheduledWork<Result> {
-    warnOfUnknownOptions('start', options, ['name', 'process', 'priority', 'tickets'])
+    checkOptionNames('start', options, ['name', 'process', 'priority', 'tickets'])
     const task = ++this.#lastTask
     const { name = `work ${task}`, process = 'main', priority = 0, tickets = 1 } = options
     const own = this.#process(process)

@@ -10,7 +10,7 @@ import { assert } from '../../base/assert.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { instant } from '../../base/identifiers.ts'
 import type { Context } from '../../base/machine.ts'
-import { checkNumber, checkOneOf, warnOfNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkNumber, checkOneOf, checkOptionalNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { seededRandom } from '../../base/random.ts'
 import {
   type Call,
@@ -65,7 +65,7 @@ export class RuleDriver {
   #refusal: RefusalReason | undefined
 
   constructor(options: RuleOptions) {
-    warnOfUnknownOptions('A scheduler', options, [
+    checkOptionNames('A scheduler', options, [
       'rule',
       'quantumMs',
       'sliceThreshold',
@@ -76,7 +76,7 @@ export class RuleDriver {
     ])
     this.#state = initialState({ ...settingsOf(options), preemption: 'at-offers' })
     this.schedule = options.isRecorded === true ? emptySchedule() : undefined
-    warnOfNumber('seed', options.seed, { kind: 'count', least: -Infinity })
+    checkOptionalNumber('seed', options.seed, { kind: 'count', least: -Infinity })
     const random = seededRandom(options.seed ?? Math.floor(Math.random() * 2 ** 32))
     this.#context = { now: instant(0), random }
     this.#sink = {
@@ -194,7 +194,7 @@ function settingsOf({
 }: RuleOptions): Partial<Settings> {
   checkOneOf('rule', rule, ruleNames)
   for (const [name, value] of Object.entries({ quantumMs, ageingMs, boostMs }))
-    checkNumber(name, value, { kind: 'duration', excludesLeast: true, allowsInfinity: true, coerces: true })
+    checkNumber(name, value, { kind: 'duration', excludesLeast: true, allowsInfinity: true })
   if (typeof sliceThreshold !== 'number' || Number.isNaN(sliceThreshold))
     throw invalidOption('sliceThreshold', sliceThreshold, 'a priority')
   return { rule, quantumMs, sliceThreshold, ageingMs, boostMs }

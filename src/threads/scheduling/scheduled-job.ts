@@ -11,9 +11,9 @@ import { fieldOf, isThenable } from '../../base/thrown.ts'
 /** `yield` offers to stop; `yield promise` waits for the promise and returns its value. */
 export type GeneratorWork<Result> = () => Generator<unknown, Result, never>
 /** Work for a `CooperativeScheduler`, written as an async function. */
-export type AsyncWork<Result, Given = Turn> = (turn: Given) => Promise<Result>
+export type AsyncWork<Result> = (turn: WorkTurn) => Promise<Result>
 /** What a `CooperativeScheduler` runs: a generator or an async function. */
-export type Work<Result = unknown> = GeneratorWork<Result> | AsyncWork<Result, WorkTurn>
+export type Work<Result = unknown> = GeneratorWork<Result> | AsyncWork<Result>
 
 /**
  * How an async function communicates with the scheduler. Use it only while the function is running, and make one call
@@ -24,12 +24,7 @@ export interface WorkTurn {
   offer(): Promise<void>
   /** Lets other work run until the promise has settled and this work is chosen again. */
   waitAsync<Value>(promise: PromiseLike<Value>): Promise<Value>
-  /** @deprecated Use `waitAsync`. */
-  wait<Value>(promise: PromiseLike<Value>): Promise<Value>
 }
-
-/** @deprecated Use `WorkTurn`. This type lacks `waitAsync`, because programs implement it in their tests. */
-export type Turn = Pick<WorkTurn, 'offer' | 'wait'>
 
 export interface Reports {
   /** Returns whether the task may continue immediately. */
@@ -70,7 +65,6 @@ export class ScheduledJob {
     this.#turn = {
       offer: async () => this.#offerAsync(),
       waitAsync: async (promise) => this.#waitAsync(promise),
-      wait: async (promise) => this.#waitAsync(promise),
     }
   }
 

@@ -4,7 +4,7 @@
  *
  * Each function measures one run. The caller repeats it, warms up and selects among the results.
  */
-import { warnOfNumber } from '../../base/option-checks.ts'
+import { checkDuration, checkNumber } from '../../base/option-checks.ts'
 import type { RuleName } from '../../protocols/scheduling/messages.ts'
 import { UserThreads } from './user-threads.ts'
 
@@ -12,21 +12,17 @@ import { UserThreads } from './user-threads.ts'
 export interface SwitchingCost {
   readonly switches: number
   readonly switchNs: number
-  /** @deprecated Use `switchNs`. */
-  readonly nsPerSwitch: number
 }
 
 /** The time that it takes to create threads. */
 export interface CreationCost {
   readonly creationNs: number
-  /** @deprecated Use `creationNs`. */
-  readonly nsPerThread: number
 }
 
 /** Measures threads that only yield to each other, for a total of `switches` switches. */
 export async function measureSwitching(rule: RuleName, threadsCount: number, switches: number): Promise<SwitchingCost> {
-  warnOfNumber('threadsCount', threadsCount, { kind: 'count', least: 1 })
-  warnOfNumber('switches', switches, { kind: 'count', least: 1 })
+  checkNumber('threadsCount', threadsCount, { kind: 'count', least: 1 })
+  checkNumber('switches', switches, { kind: 'count', least: 1 })
   const threads = new UserThreads({ rule })
   const each = Math.ceil(switches / threadsCount)
   for (let index = 0; index < threadsCount; index++)
@@ -36,18 +32,18 @@ export async function measureSwitching(rule: RuleName, threadsCount: number, swi
   const startedMs = performance.now()
   await threads.run()
   const switchNs = ((performance.now() - startedMs) * 1e6) / threads.switches
-  return { switches: threads.switches, switchNs, nsPerSwitch: switchNs }
+  return { switches: threads.switches, switchNs }
 }
 
 /** Measures the time from `start` to the end of a thread that does nothing. */
 export async function measureCreation(threadsCount: number): Promise<CreationCost> {
-  warnOfNumber('threadsCount', threadsCount, { kind: 'count', least: 1 })
+  checkNumber('threadsCount', threadsCount, { kind: 'count', least: 1 })
   const threads = new UserThreads()
   const startedMs = performance.now()
   for (let index = 0; index < threadsCount; index++) threads.start('thread', function* () {})
   await threads.run()
   const creationNs = ((performance.now() - startedMs) * 1e6) / threadsCount
-  return { creationNs, nsPerThread: creationNs }
+  return { creationNs }
 }
 
 /** What a blocking call in one thread costs the others. */
@@ -59,8 +55,8 @@ export interface BlockingCost {
 
 /** One thread blocks for `blockMs` in `Atomics.wait`, while its siblings keep yielding to each other. */
 export async function measureBlockingCall(siblings: number, blockMs: number): Promise<BlockingCost> {
-  warnOfNumber('siblings', siblings, { kind: 'count' })
-  warnOfNumber('blockMs', blockMs)
+  checkNumber('siblings', siblings, { kind: 'count' })
+  checkDuration('blockMs', blockMs)
   const threads = new UserThreads()
   const word = new Int32Array(new SharedArrayBuffer(4))
   let isOver = false

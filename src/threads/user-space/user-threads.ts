@@ -7,7 +7,7 @@
  * long loop) stops all of them and the event loop. Use `waitFor` to wait for outside events without blocking.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkNumber, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import type { RuleName } from '../../protocols/scheduling/messages.ts'
 import type { Schedule } from '../../protocols/scheduling/schedule-record.ts'
 import { noTask, RuleDriver, type RuleOptions } from '../scheduling/rule-driver.ts'
@@ -100,7 +100,7 @@ export class UserThreads {
 
   /** Adds a thread, which starts later: in `run`, or after the thread that starts it has yielded. */
   start<Result>(name: string, body: ThreadBody<Result>, options: UserThreadOptions = {}): UserThread<Result> {
-    warnOfUnknownOptions('start', options, ['priority', 'tickets'])
+    checkOptionNames('start', options, ['priority', 'tickets'])
     const id = ++this.#lastId
     const { priority = 0, tickets = 1 } = options
     const thread = new ThreadRecord(id, name, body, this.#parking)
@@ -135,7 +135,7 @@ export class UserThreads {
 
   /** Call in a thread as `yield* threads.sleep(10)`. @throws CardumenError `option-invalid`. */
   *sleep(durationMs: number): Waiting<void> {
-    checkNumber('The time to sleep', durationMs, { kind: 'duration', most: longestSleepMs, coerces: true })
+    checkNumber('The time to sleep', durationMs, { kind: 'duration', most: longestSleepMs })
     yield* this.waitFor(new Promise<void>((resolve) => setTimeout(resolve, durationMs)))
   }
 

@@ -28,7 +28,7 @@ import {
 import { block, blockAsync, type Waiting } from './block.ts'
 import { holdingSlot } from './holdings.ts'
 import { existing, type NamedOptions, newHandle, Primitive, type PrimitiveState, Site } from './site.ts'
-import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from './wait-options.ts'
 import { stateOfWait, wait, waitRow, waitState } from './wait-table.ts'
 import { moduleUrl, ProgramModule } from '../../os/workers/program-module.ts'
 
@@ -99,6 +99,7 @@ export class Barrier extends Primitive {
    * what the action throws; `would-block`, `closed`
    */
   wait(options?: WaitOptions): number {
+    checkWaitOptions(options)
     const { remote } = this.#site
     this.#site.assertMayBlock('wait')
     if (remote !== undefined) return this.#finish(remote.askBlocking('wait', undefined, options) as Arrival)
@@ -114,6 +115,7 @@ export class Barrier extends Primitive {
 
   /** Like `wait`, but awaitable. */
   async waitAsync(options?: AsyncWaitOptions): Promise<number> {
+    checkWaitOptions(options)
     const arrival = await (this.#site.remote?.ask('wait', undefined, options) ?? this.#arrive(self(), options))
     return this.#finish(arrival as Arrival)
   }

@@ -20,7 +20,6 @@ import {
   type ServedWaitOptions,
   timedOut,
   type WaitOptions,
-  warnOfWaitOptions,
 } from './wait-options.ts'
 import {
   closeWait,
@@ -115,7 +114,6 @@ export function assertMayBlock(what: string, awaitable: string): void {
  * @throws CardumenError `timed-out`, `interrupted`, `deadlock`, `holder-died`, `barrier-broken`, `closed`, `option-invalid`
  */
 export function block(me: number, waiting: Waiting, options: WaitOptions | undefined): void {
-  warnOfWaitOptions(options)
   const deadline = deadlineOf(options)
   const row = openBlockingWait(me, waiting, deadline !== Infinity)
   let isSignalled = false
@@ -167,7 +165,6 @@ let sleepingTasks = 0
  * ended. `me` may be a thread of another process, on whose behalf this thread waits.
  */
 export async function blockAsync(me: number, waiting: Waiting, options: ServedWaitOptions | undefined): Promise<void> {
-  warnOfWaitOptions(options)
   const deadline = deadlineOf(options)
   const { signal, elsewhere } = options ?? {}
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw invalidOption('signal', signal, 'an AbortSignal')

@@ -17,7 +17,13 @@ import { pack, type Packed, type Unpack } from '../sending/shareable.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
 import { Lock, ownerOfLock, handleOfLock } from './lock.ts'
 import { existing, type NamedOptions, newHandle, Primitive, type PrimitiveState, Site } from './site.ts'
-import { type AsyncWaitOptions, countdown, type ServedWaitOptions, type WaitOptions } from './wait-options.ts'
+import {
+  type AsyncWaitOptions,
+  checkWaitOptions,
+  countdown,
+  type ServedWaitOptions,
+  type WaitOptions,
+} from './wait-options.ts'
 import { firstWait, grant, isGranted, type LeftWait, waitState } from './wait-table.ts'
 
 /** The options of a `Condition`. */
@@ -60,6 +66,7 @@ export class Condition extends Primitive {
    * `holder-died`, `closed`
    */
   wait(options?: WaitOptions): void {
+    checkWaitOptions(options)
     const { remote } = this.#site
     this.#site.assertMayBlock('wait')
     if (remote !== undefined) return void remote.askBlocking('wait', undefined, options)
@@ -82,18 +89,21 @@ export class Condition extends Primitive {
 
   /** Like `wait`, but awaitable. */
   async waitAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     const { remote } = this.#site
     await (remote?.ask('wait', undefined, options) ?? this.#waitFor(self(), options))
   }
 
   /** Waits until the predicate holds; it is called under the lock. The timeout covers the whole call. */
   waitFor(predicate: () => boolean, options?: WaitOptions): void {
+    checkWaitOptions(options)
     const remaining = countdown(options)
     while (!predicate()) this.wait(remaining())
   }
 
   /** Like `waitFor`, but awaitable. */
   async waitForAsync(predicate: () => boolean, options: AsyncWaitOptions = {}): Promise<void> {
+    checkWaitOptions(options)
     const remaining = countdown(options)
     while (!predicate()) await this.waitAsync(remaining())
   }

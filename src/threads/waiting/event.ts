@@ -13,7 +13,7 @@ import { arena } from '../memory/arena.ts'
 import type { Unpack } from '../sending/shareable.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
 import { existing, type NamedOptions, newHandle, Primitive, Site } from './site.ts'
-import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from './wait-options.ts'
 import { grant, isGranted, waitsFor, wakeAll } from './wait-table.ts'
 
 /** The options of an `Event`. */
@@ -59,6 +59,7 @@ export class Event extends Primitive {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock`, `closed`
    */
   wait(options?: WaitOptions): void {
+    checkWaitOptions(options)
     const { remote } = this.#site
     this.#site.assertMayBlock('wait')
     if (remote !== undefined) return void remote.askBlocking('wait', undefined, options)
@@ -68,6 +69,7 @@ export class Event extends Primitive {
 
   /** Like `wait`, but awaitable. */
   async waitAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     const { remote } = this.#site
     await (remote?.ask('wait', undefined, options) ?? blockAsync(self(), this.#waiting, options))
   }

@@ -28,7 +28,7 @@ import { pack, type Unpack } from '../sending/shareable.ts'
 import { assertMayBlock, block, blockAsync, mayBlock, type Waiting } from './block.ts'
 import { Hold, release } from './lock-hold.ts'
 import { existing, type NamedOptions, Primitive, type PrimitiveState, Site } from './site.ts'
-import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from './wait-options.ts'
 import {
   awaitOwner,
   firstWait,
@@ -118,6 +118,7 @@ export class Lock extends Primitive {
 
   /** Like `acquire`, but awaitable. It also excludes other tasks of the same thread. */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     if (this.#site.remote !== undefined) await this.#site.remote.ask('acquire', undefined, options)
     else await this.#acquireFor(self(), options)
   }
@@ -165,6 +166,7 @@ export class Lock extends Primitive {
   }
 
   #acquireSlowly(options: WaitOptions | undefined): void {
+    checkWaitOptions(options)
     if (!mayBlock) assertMayBlock(`Lock.acquire of "${this.name}"`, 'lock.acquireAsync()')
     if (this.#site.remote !== undefined) return void this.#site.remote.askBlocking('acquire', undefined, options)
     const me = self()

@@ -10,9 +10,10 @@
  * and the conditions.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { checkOptionNames } from '../../base/option-checks.ts'
 import { Condition } from './condition.ts'
 import { Lock } from './lock.ts'
-import { type AsyncWaitOptions, countdown, type WaitOptions } from './wait-options.ts'
+import { checkWaitOptions, type AsyncWaitOptions, countdown, type WaitOptions } from './wait-options.ts'
 
 /** The parts of a monitor that threads share. Pass them to another thread together with the data. */
 export interface MonitorParts<Name extends string> {
@@ -82,10 +83,14 @@ export function monitor<const Name extends string, Bodies extends Methods<Name>>
   options: MonitorOptions<Name>,
   bodies: Bodies,
 ): Monitor<Name, Bodies> {
+  checkOptionNames('monitor', options, ['lock', 'conditions', 'name'])
   assertNames(bodies)
   const parts = partsOf(options)
   const inside = insideOf(parts)
-  const within = (limits?: AsyncWaitOptions): object => formsOf(parts, inside, bodies, limits)
+  const within = (limits?: AsyncWaitOptions): object => {
+    checkWaitOptions(limits)
+    return formsOf(parts, inside, bodies, limits)
+  }
   return Object.freeze({ ...within(), parts, within }) as Monitor<Name, Bodies>
 }
 

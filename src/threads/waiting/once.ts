@@ -14,7 +14,7 @@ import { serve } from '../sending/remote.ts'
 import type { Unpack } from '../sending/shareable.ts'
 import { block, blockAsync, type Waiting } from './block.ts'
 import { existing, type NamedOptions, newHandle, Primitive, Site } from './site.ts'
-import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from './wait-options.ts'
 import { wakeFirst, wakeAll } from './wait-table.ts'
 
 /** The options of a `Once`. */
@@ -46,6 +46,7 @@ export class Once extends Primitive {
    * `closed`
    */
   call(action: () => void, options?: WaitOptions): boolean {
+    checkWaitOptions(options)
     if (!this.#begin(options)) return false
     let isDone = false
     try {
@@ -59,6 +60,7 @@ export class Once extends Primitive {
 
   /** Like `call`, but awaitable. The function may be asynchronous. */
   async callAsync(action: () => void | Promise<void>, options?: AsyncWaitOptions): Promise<boolean> {
+    checkWaitOptions(options)
     const isRunner = await (this.#site.remote?.ask('begin', undefined, options) ?? this.#beginFor(self(), options))
     if (isRunner !== true) return false
     let isDone = false
@@ -69,16 +71,6 @@ export class Once extends Primitive {
       this.#end(isDone)
     }
     return true
-  }
-
-  /** @deprecated Use `call`. */
-  run(action: () => void, options?: WaitOptions): boolean {
-    return this.call(action, options)
-  }
-
-  /** @deprecated Use `callAsync`. */
-  runAsync(action: () => void | Promise<void>, options?: AsyncWaitOptions): Promise<boolean> {
-    return this.callAsync(action, options)
   }
 
   override [serve](party: number, operation: string, argument: unknown, options: AsyncWaitOptions): unknown {

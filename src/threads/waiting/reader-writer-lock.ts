@@ -21,7 +21,7 @@ import { block, blockAsync, type Waiting } from './block.ts'
 import { Hold } from './lock-hold.ts'
 import { heldBy, holdingSlot, knownSlot, sumGranted, takeHanded, takeHolding } from './holdings.ts'
 import { existing, type NamedOptions, newHandle, Primitive, type PrimitiveState, Site } from './site.ts'
-import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from './wait-options.ts'
 import {
   awaitOwner,
   firstWait,
@@ -80,6 +80,7 @@ export class RWLock extends Primitive {
    * `holder-died`, `closed`
    */
   acquireRead(options?: WaitOptions): void {
+    checkWaitOptions(options)
     const { remote, words, at } = this.#site
     this.#site.assertMayBlock('acquireRead')
     if (remote !== undefined) return void remote.askBlocking('acquireRead', undefined, options)
@@ -99,6 +100,7 @@ export class RWLock extends Primitive {
 
   /** Like `acquireRead`, but awaitable. */
   async acquireReadAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     const { remote } = this.#site
     await (remote?.ask('acquireRead', undefined, options) ?? this.#acquireReadFor(self(), options))
   }
@@ -116,6 +118,7 @@ export class RWLock extends Primitive {
    * or writing), `holder-died`, `closed`
    */
   acquireWrite(options?: WaitOptions): void {
+    checkWaitOptions(options)
     const { remote, words, at, handle } = this.#site
     this.#site.assertMayBlock('acquireWrite')
     if (remote !== undefined) return void remote.askBlocking('acquireWrite', undefined, options)
@@ -134,6 +137,7 @@ export class RWLock extends Primitive {
 
   /** Like `acquireWrite`, but awaitable. A task that is reading must not await it: it would wait for itself. */
   async acquireWriteAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     const { remote } = this.#site
     await (remote?.ask('acquireWrite', undefined, options) ?? this.#acquireWriteFor(self(), options))
   }

@@ -14,7 +14,7 @@ import type { Unpack } from '../sending/shareable.ts'
 import { Hold, release } from './lock-hold.ts'
 import { Lock, type LockOptions, newLock, ownerOfLock, recoverLock } from './lock.ts'
 import { existing, Primitive, Site } from './site.ts'
-import type { AsyncWaitOptions, WaitOptions } from './wait-options.ts'
+import { type AsyncWaitOptions, checkWaitOptions, type WaitOptions } from './wait-options.ts'
 import type { LeftWait } from './wait-table.ts'
 
 /** The word of the count follows the words of the lock itself. */
@@ -44,6 +44,7 @@ export class RLock extends Primitive {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock`, `holder-died`, `closed`
    */
   acquire(options?: WaitOptions): void {
+    checkWaitOptions(options)
     if (this.#tryReenter(self())) return
     this.#lock.acquire(options)
     this.#begin()
@@ -56,6 +57,7 @@ export class RLock extends Primitive {
 
   /** Like `acquire`, but awaitable. */
   async acquireAsync(options?: AsyncWaitOptions): Promise<void> {
+    checkWaitOptions(options)
     if (this.#tryReenter(self())) return
     await this.#lock.acquireAsync(options)
     this.#begin()

@@ -12,7 +12,7 @@
  * behind it. In an unfair one (the default), any thread can take the available units, and woken waiters check again.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount, checkFlag } from '../../base/option-checks.ts'
+import { checkCount, checkFlag, checkOptionNames } from '../../base/option-checks.ts'
 import { party as partyWords, partyRow, self } from '../memory/parties.ts'
 import { ownWordsAt, handleAt } from '../memory/primitives.ts'
 import { serve } from '../sending/remote.ts'
@@ -43,6 +43,8 @@ import {
   waitsFor,
 } from './wait-table.ts'
 import { arena } from '../memory/arena.ts'
+
+const waitOptionNames = ['timeoutMs', 'signal', 'count'] as const
 
 /** The options of a semaphore. */
 export interface SemaphoreOptions extends NamedOptions {
@@ -106,6 +108,7 @@ export abstract class CountingSemaphore extends Primitive {
    * @throws CardumenError `would-block`, `timed-out`, `interrupted`, `deadlock`, `closed`, `option-invalid`
    */
   acquire(options?: SemaphoreWaitOptions): void {
+    if (options !== undefined) checkOptionNames('A wait for a semaphore', options, waitOptionNames)
     const { remote } = this.#site
     this.#site.assertMayBlock('acquire')
     if (remote !== undefined) return void remote.askBlocking('acquire', options?.count, options)
@@ -124,6 +127,7 @@ export abstract class CountingSemaphore extends Primitive {
 
   /** Like `acquire`, but awaitable. */
   async acquireAsync(options?: SemaphoreAsyncWaitOptions): Promise<void> {
+    if (options !== undefined) checkOptionNames('A wait for a semaphore', options, waitOptionNames)
     const { remote } = this.#site
     if (remote !== undefined) await remote.ask('acquire', options?.count, options)
     else await this.#acquireFor(self(), options?.count, options)

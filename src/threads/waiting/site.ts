@@ -5,7 +5,7 @@
  * base class over it. The two are separate so that programs see nothing of rows and connections.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { checkCount, checkOptionalName, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkCount, checkOptionalName, checkOptionNames } from '../../base/option-checks.ts'
 import { arena, wordsPerRow } from '../memory/arena.ts'
 import {
   addPrimitive,
@@ -63,7 +63,7 @@ export class Site<State extends PrimitiveState = PrimitiveState> {
   /** Calls `create` unless the options name an `existing` primitive. `label` is the kind's name in messages. */
   constructor(label: string, options: object, optionNames: readonly string[], create: () => State) {
     const existing = existingIn(options)
-    if (existing === undefined) warnOfUnknownOptions(`The new ${label}`, options, optionNames)
+    if (existing === undefined) checkOptionNames(`The new ${label}`, options, optionNames)
     const source = existing ?? create()
     this.#label = label
     this.remote = 'ask' in source ? source : undefined

@@ -2,7 +2,7 @@
  * How long to wait and what ends a wait early; checked here for all primitives.
  */
 import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
-import { checkDuration, warnOfUnknownOptions } from '../../base/option-checks.ts'
+import { checkDuration, checkOptionNames } from '../../base/option-checks.ts'
 
 /** Limits a blocking wait. */
 export interface WaitOptions {
@@ -32,14 +32,11 @@ export function deadlineOf(options: WaitOptions | undefined): number {
   return performance.now() + timeoutMs
 }
 
-const waitOptionNames = ['timeoutMs', 'signal', 'count'] as const
+const waitOptionNames = ['timeoutMs', 'signal'] as const
 
-/**
- * Accepts `count`, an option of semaphores. A wait on behalf of another process is not checked, since Cardumen sets its
- * options.
- */
-export function warnOfWaitOptions(options: ServedWaitOptions | undefined): void {
-  if (options?.elsewhere === undefined) warnOfUnknownOptions('A wait', options as AsyncWaitOptions, waitOptionNames)
+/** Call this first: a misspelt option must not go unnoticed until the day when the caller has to wait. */
+export function checkWaitOptions(options: AsyncWaitOptions | undefined): void {
+  if (options !== undefined) checkOptionNames('A wait', options, waitOptionNames)
 }
 
 /** For several waits under one timeout: returns a function that gives the options with the time that is left. */

@@ -59,7 +59,7 @@ const pollMs = 20
 const retryDelayMs = 250
 
 const settings = JSON.parse(process.argv[2] ?? '') as ProbeSettings
-const { name, isFaulty = false } = settings
+const { name, leaseTtlMs, isFaulty = false } = settings
 let { watchFrom } = settings
 let operations: Operations | undefined
 let lastEnding: string | undefined
@@ -194,7 +194,7 @@ async function watch({
 }
 
 async function live(): Promise<void> {
-  await using system = await join(settings)
+  await using system = await join({ name, ...(leaseTtlMs !== undefined && { leaseTtlMs }) })
   await system.serve(Work, handlers, { name: 'any' })
   if (settings.threads !== undefined) {
     await system.offerRun({ threads: settings.threads })

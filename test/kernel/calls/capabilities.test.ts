@@ -78,9 +78,9 @@ describe('a capability', () => {
   })
 
   it('that has expired is refused, and says so', async () => {
-    const past = served.capabilityFor(1).restrict({ expiresAt: Date.now() - 1 })
+    const past = served.capabilityFor(1).restrict({ expiresAtMs: Date.now() - 1 })
     assert.equal(await end(holder, past, 'look'), 'capability-expired no')
-    const later = served.capabilityFor(1).restrict({ expiresAt: new Date(Date.now() + 600_000) })
+    const later = served.capabilityFor(1).restrict({ expiresAtMs: new Date(Date.now() + 600_000) })
     assert.equal(await end(holder, later, 'look'), 'object 1')
   })
 

@@ -92,7 +92,7 @@ async function outcomeOf(of: DirectorySystem, change: Change, round: string, hol
 /** As the next server of the directory tells it. */
 async function thereOf(of: DirectorySystem, round: string): Promise<readonly string[]> {
   return await of.served(async (root) => {
-    const found = await root.setlookup([`/a/${round}`, `/b/${round}`])
+    const found = await root.lookupMany([`/a/${round}`, `/b/${round}`])
     return ['a', 'b'].flatMap((directory, at) => (found[at] === undefined ? [] : [`${directory}/${round}`]))
   })
 }

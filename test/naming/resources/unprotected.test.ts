@@ -83,7 +83,7 @@ describe('nothing protects', () => {
     const { directory } = system
     await directory.enter('/paypal', served.capability)
     await directory.enter('/paypa1', served.capabilityFor(9))
-    const [one, other] = await directory.setlookup(['/paypal', '/paypa1'])
+    const [one, other] = await directory.lookupMany(['/paypal', '/paypa1'])
     assert.equal(one?.capability.equals(other?.capability ?? one.capability), false)
   })
 })

@@ -46,7 +46,7 @@ describe('a file lock', () => {
     )
     for (const one of processes) one.start()
     const threads = [startedThread({ rounds: 150 }), startedThread({ rounds: 150 })]
-    await Promise.all([...processes.map((one) => one.join()), ...threads.map((thread) => once(thread, 'exit'))])
+    await Promise.all([...processes.map((one) => one.joinAsync()), ...threads.map((thread) => once(thread, 'exit'))])
     assert.equal(readFileSync(counter, 'utf8'), '600')
   })
 

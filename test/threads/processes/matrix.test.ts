@@ -211,7 +211,7 @@ async function begun<Begun>(begin: () => Begun): Promise<Begun> {
 async function end(row: Row, things: Things, holder: ProcessActor): Promise<void> {
   holder.process.kill()
   if (row.wake === undefined) return
-  await holder.process.join().catch(() => undefined)
+  await holder.process.joinAsync().catch(() => undefined)
   await row.wake(things)
 }
 

@@ -32,35 +32,35 @@ describe('a process', () => {
     const one = started<number>('add', [1, 2])
     assert.equal(one.isAlive, true)
     assert.equal(one.exitCode, undefined)
-    assert.deepEqual(await Promise.all([one.join(), one.join()]), [3, 3])
-    assert.equal(await one.join({ timeoutMs: 0 }), 3)
+    assert.deepEqual(await Promise.all([one.joinAsync(), one.joinAsync()]), [3, 3])
+    assert.equal(await one.joinAsync({ timeoutMs: 0 }), 3)
     assert.deepEqual([one.isAlive, one.exitCode, one.signal], [false, 0, undefined])
   })
 
   it('has a pid, a parent and a name of its own, and cannot be started twice', async () => {
     const one = started('whoAmI', [], { name: 'A' })
     refuses(() => one.start(), 'thread-state', /already been started/)
-    assert.deepEqual(await one.join(), { name: 'A', pid: one.pid, parentPid: process.pid })
+    assert.deepEqual(await one.joinAsync(), { name: 'A', pid: one.pid, parentPid: process.pid })
     assert.notEqual(one.pid, process.pid)
     refuses(() => one.start(), 'thread-state', /already been started/)
   })
 
   it('has its name in its threads too', slow, async () => {
-    assert.equal(await started('nameInThread', [], { name: 'A' }).join(), 'A')
+    assert.equal(await started('nameInThread', [], { name: 'A' }).joinAsync(), 'A')
   })
 
   it('gets a copy of its arguments, and its joiner a copy of the result, even a circular one', async () => {
     const value = { when: new Date(5), map: new Map([[1, new Set(['a'])]]), bytes: new Uint8Array([1, 2]), big: 7n }
     const circle: { value: unknown; self?: unknown } = { value }
     circle.self = circle
-    const back = await started<typeof circle>('echo', [circle]).join()
+    const back = await started<typeof circle>('echo', [circle]).joinAsync()
     assert.deepEqual(back.value, value)
     assert.equal(back.self, back)
   })
 
   it('takes arguments and gives results of many megabytes', slow, async () => {
     const bytes = new Uint8Array(20_000_000).fill(3)
-    const back = (await started('echo', [bytes]).join()) as Uint8Array
+    const back = (await started('echo', [bytes]).joinAsync()) as Uint8Array
     assert.equal(Buffer.compare(back, bytes), 0)
   })
 
@@ -70,7 +70,7 @@ describe('a process', () => {
       const path = join(import.meta.dirname, 'fixtures', 'work.ts')
       const one = new Process(path, 'environment', { args: ['FOR_IT'], env: { FOR_IT: 'yes' }, workingFolder: folder })
       one.start()
-      assert.deepEqual(await one.join(), { value: 'yes', folder })
+      assert.deepEqual(await one.joinAsync(), { value: 'yes', folder })
     } finally {
       rmSync(folder, { recursive: true })
     }
@@ -78,7 +78,7 @@ describe('a process', () => {
 
   it('cannot be joined, terminated or killed before its start', async () => {
     const one = new Process(work, 'add', { name: 'A' })
-    await failsWith(one.join(), 'thread-state', /process "A" was not started/)
+    await failsWith(one.joinAsync(), 'thread-state', /process "A" was not started/)
     refuses(() => one.terminate(), 'thread-state', /not started/)
     refuses(() => one.kill(), 'thread-state', /not started/)
     assert.deepEqual([one.pid, one.isAlive, one.exitCode], [undefined, false, undefined])
@@ -108,7 +108,7 @@ describe('how a process ends', () => {
   it('reaches its joiner as the error that it threw, with its stack and its causes', async () => {
     const one = started('fails', ['it broke'], { name: 'A' })
     const error = await failsWith(
-      one.join(),
+      one.joinAsync(),
       'thread-failed',
       /process "A" \(pid \d+\) failed with TypeError: it broke/,
     )
@@ -121,40 +121,40 @@ describe('how a process ends', () => {
   })
 
   it('reaches its joiner even if what it threw was no error', slow, async () => {
-    await failsWith(started('throwsText').join(), 'thread-failed', /only text/)
+    await failsWith(started('throwsText').joinAsync(), 'thread-failed', /only text/)
   })
 
   it('reaches its joiner if the error came after the function had returned', async () => {
-    const error = await failsWith(started('failsLater', ['too late']).join(), 'thread-failed', /too late/)
+    const error = await failsWith(started('failsLater', ['too late']).joinAsync(), 'thread-failed', /too late/)
     assert.equal((error.cause as Error).message, 'too late')
   })
 
   it('is reported with the exit code if it exited by itself', async () => {
     const one = started('exits', [7])
-    await failsWith(one.join(), 'thread-exited', /with exit code 7/)
+    await failsWith(one.joinAsync(), 'thread-exited', /with exit code 7/)
     assert.equal(one.exitCode, 7)
   })
 
   it('is reported if nothing was left to do but its function had not returned', async () => {
-    await failsWith(started('neverSettles').join(), 'thread-exited', /before its function had returned/)
+    await failsWith(started('neverSettles').joinAsync(), 'thread-exited', /before its function had returned/)
   })
 
   it('is reported if it took more memory than it may have, which harms no other process', slow, async () => {
     const one = started('takesAllMemory', [], { env: { NODE_OPTIONS: '--max-old-space-size=40' } })
-    await failsWith(one.join(), 'thread-exited', /SIGABRT|exit code 134/)
-    assert.equal(await started('add', [1, 2]).join(), 3)
+    await failsWith(one.joinAsync(), 'thread-exited', /SIGABRT|exit code 134/)
+    assert.equal(await started('add', [1, 2]).joinAsync(), 3)
   })
 
   it('says that the module is not there', async () => {
     const one = new Process(new URL('./fixtures/absent.ts', import.meta.url), 'add')
     one.start()
-    await failsWith(one.join(), 'module-failed', /absent\.ts could not be loaded/)
+    await failsWith(one.joinAsync(), 'module-failed', /absent\.ts could not be loaded/)
   })
 
   it('says that the module exports no such function', slow, async () => {
-    await failsWith(started('subtract').join(), 'function-unknown', /work\.ts exports no function subtract/)
-    await failsWith(started('notAFunction').join(), 'function-unknown', /notAFunction/)
-    await failsWith(started('toString').join(), 'function-unknown', /toString/)
+    await failsWith(started('subtract').joinAsync(), 'function-unknown', /work\.ts exports no function subtract/)
+    await failsWith(started('notAFunction').joinAsync(), 'function-unknown', /notAFunction/)
+    await failsWith(started('toString').joinAsync(), 'function-unknown', /toString/)
   })
 
   it('says that its function did not run if its arguments could not be taken over', async () => {
@@ -164,14 +164,14 @@ describe('how a process ends', () => {
     lock.close()
     rmSync(folder, { recursive: true })
     one.start()
-    assert.equal((await failsWith(one.join(), 'state-unwritable')).executed, 'no')
+    assert.equal((await failsWith(one.joinAsync(), 'state-unwritable')).executed, 'no')
   })
 
   for (const name of Object.keys(unreadable).filter((each) => each !== 'one'))
     it(`says that its function ran if the result cannot be serialised (${name})`, async () => {
       const one = new Process(new URL('../../../src/threads/sending/fixtures/unreadable.ts', import.meta.url), name)
       one.start()
-      const error = await failsWith(one.join(), 'cannot-travel')
+      const error = await failsWith(one.joinAsync(), 'cannot-travel')
       assert.equal(error.executed, 'yes')
       if (name === 'functionInside') assert.match(error.message, /the result\.inner\[0\] is a function/)
       assert.equal(one.exitCode, 1)
@@ -180,7 +180,7 @@ describe('how a process ends', () => {
   it('comes by SIGTERM when it is terminated', async () => {
     const one = started('spins')
     one.terminate()
-    await failsWith(one.join(), 'thread-exited', /by SIGTERM/)
+    await failsWith(one.joinAsync(), 'thread-exited', /by SIGTERM/)
     assert.deepEqual([one.exitCode, one.signal], [-15, 'SIGTERM'])
     one.terminate()
   })
@@ -189,10 +189,10 @@ describe('how a process ends', () => {
     const one = started('idles')
     process.kill(one.pid as number, 'SIGSTOP')
     await until(() => stateOf(one.pid as number) === 'T', 'it is stopped')
-    await failsWith(one.join({ timeoutMs: 50 }), 'timed-out', /after 50 ms waiting for process/)
+    await failsWith(one.joinAsync({ timeoutMs: 50 }), 'timed-out', /after 50 ms waiting for process/)
     assert.equal(one.isAlive, true)
     one.kill()
-    await failsWith(one.join(), 'thread-exited', /by SIGKILL/)
+    await failsWith(one.joinAsync(), 'thread-exited', /by SIGKILL/)
     assert.deepEqual([one.exitCode, one.signal], [-9, 'SIGKILL'])
   })
 
@@ -208,33 +208,33 @@ describe('how a process ends', () => {
   it('is not waited for by a join that is cancelled or out of time, which leaves it running', async () => {
     await using one = started('idles')
     const source = new AbortController()
-    const join = one.join({ signal: source.signal })
+    const join = one.joinAsync({ signal: source.signal })
     source.abort()
     await failsWith(join, 'cancelled', /was cancelled/)
-    await failsWith(one.join({ signal: source.signal }), 'cancelled', /was cancelled/)
-    await failsWith(one.join({ timeoutMs: 1 }), 'timed-out', /1 ms/)
+    await failsWith(one.joinAsync({ signal: source.signal }), 'cancelled', /was cancelled/)
+    await failsWith(one.joinAsync({ timeoutMs: 1 }), 'timed-out', /1 ms/)
     assert.equal(one.isAlive, true)
   })
 
   it('is not waited for if the timeout is not valid', async () => {
     await using one = started('idles')
-    await failsWith(one.join({ timeoutMs: -1 }), 'option-invalid', /-1/)
-    await failsWith(one.join({ timeoutMs: Number.NaN }), 'option-invalid', /NaN/)
+    await failsWith(one.joinAsync({ timeoutMs: -1 }), 'option-invalid', /-1/)
+    await failsWith(one.joinAsync({ timeoutMs: Number.NaN }), 'option-invalid', /NaN/)
   })
 
   it('is seen at once even if a program that it left behind lives on', async () => {
-    const grandchild = (await started('leavesAGrandchild').join({ timeoutMs: 20_000 })) as number
+    const grandchild = (await started('leavesAGrandchild').joinAsync({ timeoutMs: 20_000 })) as number
     assert.equal(isGone(grandchild), false)
     process.kill(grandchild, 'SIGKILL')
   })
 
   it('leaves nothing open in its parent, however it ended', slow, async () => {
-    await started('add', [1, 2]).join()
+    await started('add', [1, 2]).joinAsync()
     const before = readdirSync('/proc/self/fd').length
     for (const functionName of ['fails', 'exits', 'neverSettles', 'spins']) {
       const one = started(functionName, [3])
       if (functionName === 'spins') one.kill()
-      await one.join().catch(() => undefined)
+      await one.joinAsync().catch(() => undefined)
     }
     await until(() => readdirSync('/proc/self/fd').length <= before, 'the sockets are closed')
   })
@@ -276,7 +276,7 @@ describe('a module that fails while it loads', () => {
       writeFileSync(join(folder, 'broken.mjs'), 'throw new RangeError("not today")\n')
       const one = new Process(join(folder, 'broken.mjs'), 'run')
       one.start()
-      const error = await failsWith(one.join(), 'module-failed', /not today/)
+      const error = await failsWith(one.joinAsync(), 'module-failed', /not today/)
       assert.match(String(error.cause), /RangeError: not today/)
     } finally {
       rmSync(folder, { recursive: true })

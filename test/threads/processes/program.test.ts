@@ -146,25 +146,25 @@ describe('popen', () => {
     program.stdin.end('two\r\nthree')
     assert.deepEqual([(await lines.next()).value, (await lines.next()).value], ['two', 'three'])
     assert.equal((await lines.next()).done, true)
-    assert.deepEqual(await program.wait(), { exitCode: 0, signal: undefined })
+    assert.deepEqual(await program.waitAsync(), { exitCode: 0, signal: undefined })
     assert.deepEqual(program.poll(), { exitCode: 0, signal: undefined })
   })
 
   it('leaves a program running whose wait is out of time', async () => {
     await using program = popen(node, idle)
-    await failsWith(program.wait({ timeoutMs: 5 }), 'timed-out')
+    await failsWith(program.waitAsync({ timeoutMs: 5 }), 'timed-out')
     assert.ok(!isGone(program.pid as number))
   })
 
   it('ends a program by SIGTERM, and one that is stopped by SIGKILL', async () => {
     await using asked = popen('sleep', ['1000'])
     asked.terminate()
-    assert.deepEqual(await asked.wait(), { exitCode: -15, signal: 'SIGTERM' })
+    assert.deepEqual(await asked.waitAsync(), { exitCode: -15, signal: 'SIGTERM' })
     await using stopped = popen('sleep', ['1000'])
     process.kill(stopped.pid as number, 'SIGSTOP')
     await until(() => stateOf(stopped.pid as number) === 'T', 'it is stopped')
     stopped.kill()
-    assert.deepEqual(await stopped.wait(), { exitCode: -9, signal: 'SIGKILL' })
+    assert.deepEqual(await stopped.waitAsync(), { exitCode: -9, signal: 'SIGKILL' })
   })
 
   it('ends the program with the block that holds it', async () => {
@@ -180,7 +180,7 @@ describe('popen', () => {
   it('reports a missing program when it is awaited or polled', async () => {
     await using program = popen('no-such-program-anywhere')
     assert.equal(program.pid, undefined)
-    await failsWith(program.wait(), 'process-failed')
+    await failsWith(program.waitAsync(), 'process-failed')
     assert.throws(
       () => program.poll(),
       (error) => error instanceof CardumenError && error.code === 'process-failed',
@@ -193,7 +193,7 @@ describe('popen', () => {
       () => program.stdout,
       (error) => error instanceof CardumenError && error.code === 'option-invalid',
     )
-    await program.wait()
+    await program.waitAsync()
   })
 
   it('refuses a line that never ends', async () => {

@@ -42,14 +42,14 @@ describe('a channel handed to a process', () => {
       assert.equal(await answers.receiveAsync({ timeoutMs: 30_000 }), number + 1)
     }
     numbers.close()
-    assert.equal(await other.join(), 'numbers')
+    assert.equal(await other.joinAsync(), 'numbers')
     answers.close()
   })
 
   it('can be looked at there, and used without waiting', slow, async () => {
     const channel = new Channel<number>({ name: 'mail', capacity: 8 })
     channel.trySend(4)
-    assert.deepEqual(await started('lookAt', channel).join(), ['mail', 8, 0, false, true, { message: 4 }])
+    assert.deepEqual(await started('lookAt', channel).joinAsync(), ['mail', 8, 0, false, true, { message: 4 }])
     assert.equal(channel.tryReceive()?.message, 5)
     channel.close()
   })
@@ -58,14 +58,14 @@ describe('a channel handed to a process', () => {
     const channel = new Channel<string>()
     const middle = started('handOn', channel)
     await channel.sendAsync('from home')
-    assert.equal(await middle.join(), 'from home')
+    assert.equal(await middle.joinAsync(), 'from home')
     channel.close()
   })
 
   it('gives a wait there up when its time is over, and loses no message by that', slow, async () => {
     const channel = new Channel<string>()
     const other = started('codeOfReceive', channel, join(folder, 'given-up'), 50)
-    assert.equal(await other.join(), 'timed-out')
+    assert.equal(await other.joinAsync(), 'timed-out')
     channel.trySend('kept')
     assert.equal(channel.tryReceive()?.message, 'kept')
     channel.close()
@@ -77,10 +77,10 @@ describe('a channel handed to a process', () => {
     const mortal = started('codeOfReceive', channel, mark)
     await until(() => existsSync(mark), 'it waits')
     mortal.kill()
-    await failsWith(mortal.join(), 'thread-exited')
+    await failsWith(mortal.joinAsync(), 'thread-exited')
     const heir = started('receiveOne', channel, 20_000)
     channel.trySend('one')
-    assert.equal(await heir.join(), 'one')
+    assert.equal(await heir.joinAsync(), 'one')
     channel.close()
   })
 })
@@ -143,7 +143,7 @@ describe('the home of shared things', () => {
     slow,
     async () => {
       const channel = new Channel<unknown>()
-      await started('lookAt', channel).join()
+      await started('lookAt', channel).joinAsync()
       const [home] = await homeAddressesOf(process.pid)
       assert.ok(home !== undefined)
       const garbage = [
@@ -163,7 +163,7 @@ describe('the home of shared things', () => {
       }
       assert.equal(channel.tryReceive()?.message, 5)
       channel.trySend('still here')
-      assert.equal(await started('receiveOne', channel, 20_000).join(), 'still here')
+      assert.equal(await started('receiveOne', channel, 20_000).joinAsync(), 'still here')
       channel.close()
     },
   )
@@ -172,7 +172,7 @@ describe('the home of shared things', () => {
 describe('a home whose socket was removed', slow, () => {
   it('recreates it soon, with its secret, and is reached by later peers', async () => {
     const channel = new Channel<unknown>()
-    await started('lookAt', channel).join()
+    await started('lookAt', channel).joinAsync()
     assert.equal(channel.tryReceive()?.message, 5)
     const [home] = await homeAddressesOf(process.pid)
     assert.ok(home !== undefined)
@@ -180,7 +180,7 @@ describe('a home whose socket was removed', slow, () => {
     await until(() => existsSync(home.socketPath), 'the socket is there again')
     assert.deepEqual(await homeAddressesOf(process.pid), [home])
     channel.trySend('after the sweep')
-    assert.equal(await started('receiveOne', channel, 20_000).join(), 'after the sweep')
+    assert.equal(await started('receiveOne', channel, 20_000).joinAsync(), 'after the sweep')
     channel.close()
   })
 
@@ -204,9 +204,9 @@ describe('the files by which a process is reached', () => {
     assert.equal(statSync(dirname(socketPath)).mode & 0o777, 0o700)
     assert.equal(statSync(secretPathOf(socketPath)).mode & 0o777, 0o600)
     home.kill()
-    await home.join().catch(() => undefined)
+    await home.joinAsync().catch(() => undefined)
     const ending = started('sharesAndEnds')
-    assert.equal(await ending.join(), 'handed over')
+    assert.equal(await ending.joinAsync(), 'handed over')
     assert.deepEqual(await homeAddressesOf(ending.pid as number), [])
   })
 
@@ -230,22 +230,22 @@ describe('arguments that are shared', () => {
     lock.tryAcquire()
     const other = new Process(new URL('./fixtures/sharing.ts', import.meta.url), 'tryFileLock', { args: [lock] })
     other.start()
-    assert.equal(await other.join(), false)
+    assert.equal(await other.joinAsync(), false)
   })
 })
 
 describe('a lock of this process in a thread of another one', () => {
   it('blocks that thread until it has it', async () => {
     const lock = new Lock({ name: 'L' })
-    assert.equal(await started('blockInThread', lock, 'released').join(), 'released')
+    assert.equal(await started('blockInThread', lock, 'released').joinAsync(), 'released')
     assert.equal(lock.isHeld, false)
   })
 
   it('is not had within its time while it is held here, nor by a thread that is interrupted', slow, async () => {
     const lock = new Lock({ name: 'L' })
     lock.tryAcquire()
-    assert.equal(await started('blockInThread', lock, 'timed-out').join(), 'timed-out')
-    assert.equal(await started('blockInThread', lock, 'interrupted').join(), 'interrupted')
+    assert.equal(await started('blockInThread', lock, 'timed-out').joinAsync(), 'timed-out')
+    assert.equal(await started('blockInThread', lock, 'interrupted').joinAsync(), 'interrupted')
     lock.release()
     assert.equal(lock.tryAcquire(), true)
   })
@@ -255,7 +255,7 @@ describe('a lock of this process in a thread of another one', () => {
     slow,
     async () => {
       const lock = new Lock({ name: 'L' })
-      assert.equal(await started('blockInThread', lock, 'left').join(), 'left it held')
+      assert.equal(await started('blockInThread', lock, 'left').joinAsync(), 'left it held')
       await failsWith(
         lock.acquireAsync({ timeoutMs: 20_000 }),
         'holder-died',

@@ -48,7 +48,7 @@ import {
   versionsOf,
   View,
 } from './rows.ts'
-import { checkPath, checkSettings, keptImports, launchOf, placementOf } from './service-settings.ts'
+import { checkPath, checkSettings, keptImports, launchOf, placementOf, settingNames } from './service-settings.ts'
 import { SupervisorService } from './copy-supervisor.ts'
 
 export { circleThrough, dependencyCircle } from './descriptions.ts'
@@ -107,6 +107,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     module: ModuleUrl,
     options: KeepOptions & ServiceWaitOptions = {},
   ): Promise<ServiceDescription> {
+    checkOptionNames('upgrade', options, [...settingNames, 'waitForProbation', 'signal', 'timeoutMs'])
     return await this.#whenSettled(await this.#declare(path, 'upgrade', module, withoutWait(options)), options)
   }
 
@@ -155,9 +156,10 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     )
   }
 
-  list(options: ServiceRequestOptions = {}): Promise<ServiceDescription[]> {
+  async list(options: ServiceRequestOptions = {}): Promise<ServiceDescription[]> {
+    checkOptionNames('list', options, ['signal', 'timeoutMs'])
     const { member } = this.#parts
-    return request(member, { ...options, subject: 'list services' }, async () => {
+    return await request(member, { ...options, subject: 'list services' }, async () => {
       const view = await View.read(member.engine)
       return [...view.services.values()].map(await this.#describer(view))
     })
@@ -188,6 +190,7 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
   }
 
   async whenRunning(path: string, options: ServiceWaitOptions = {}): Promise<ServiceDescription> {
+    checkOptionNames('whenRunning', options, ['waitForProbation', 'signal', 'timeoutMs'])
     const row = await this.#request(path, 'describe', withoutWait(options), async ({ id }) => {
       return (await View.read(this.#parts.member.engine)).services.get(id) ?? missing(path)
     })

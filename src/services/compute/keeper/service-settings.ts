@@ -22,12 +22,12 @@ const variablesAdded = 8
 const placementDefaults: Placement = { copies: 1, spread: 'members', hosts: [], failuresMax: Infinity }
 const launchDefaults = { args: [], env: {}, readyTimeoutMs: 30_000, hangTimeoutMs: 10_000, stopTimeoutMs: 10_000 }
 const otherNames = ['after', 'capabilities', 'unsetEnv', 'import', 'probationMs', 'allowRemoval']
-const names = [...Object.keys({ ...placementDefaults, ...launchDefaults }), ...otherNames]
+export const settingNames = [...Object.keys({ ...placementDefaults, ...launchDefaults }), ...otherNames]
 
 /** @throws CardumenError `option-invalid`, `name-invalid`. */
 export function checkSettings(path: string, options: KeepOptions): void {
   checkPath(path)
-  checkOptionNames(path, options, [...names, 'signal', 'timeoutMs'])
+  checkOptionNames(path, options, [...settingNames, 'signal', 'timeoutMs'])
   try {
     checkValues(options)
   } catch (error) {

@@ -7,7 +7,7 @@
  * loses nothing, and a reader that leaves early closes it.
  */
 import { describeLoss } from '../../../base/held-source.ts'
-import { checkCount, checkOneOf, warnOfUnknownOptions } from '../../../base/option-checks.ts'
+import { checkCount, checkOneOf, checkOptionNames, checkWait } from '../../../base/option-checks.ts'
 import {
   type Submitter,
   type SystemFolder,
@@ -329,7 +329,8 @@ export class RemoteProgram {
    * program's member is dead, or the time is up (default 30,000 ms); other signals are sent once.
    */
   async kill(name: SignalName = 'SIGKILL', options: { timeoutMs?: number | undefined } = {}): Promise<void> {
-    warnOfUnknownOptions('kill', options, ['timeoutMs'])
+    checkOptionNames('kill', options, ['timeoutMs'])
+    checkWait(options)
     const { timeoutMs = defaultTimeoutMs } = options
     if (!repeatableSignals.has(name)) return this.#process.signal({ name }, { timeoutMs })
     await retryCall(this.#asker, { mayRunTwice: true, timeoutMs }, (call) => this.#process.signal({ name }, call))

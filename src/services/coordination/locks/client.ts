@@ -4,7 +4,7 @@ import type { Member } from '../../../kernel/member.ts'
 import type { Waits } from '../../../kernel/task-waits.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { checkCount, checkWait, warnOfUnknownOptions } from '../../../base/option-checks.ts'
+import { checkCount, checkWait, checkOptionNames } from '../../../base/option-checks.ts'
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { AcquireUnitsOptions, SystemSemaphore } from './interface.ts'
 import { ShardView } from './shard-view.ts'
@@ -65,7 +65,7 @@ export class LockClient implements SystemSemaphore {
   }
 
   async #acquire(method: string, options: AcquireUnitsOptions, isRemembered: boolean): Promise<Grant> {
-    warnOfUnknownOptions(method, options, ['signal', 'timeoutMs', 'count'])
+    checkOptionNames(method, options, ['signal', 'timeoutMs', 'count'])
     const { signal, timeoutMs, count = 1 } = options
     checkCount('count', count, 1, this.#units)
     checkWait({ signal, timeoutMs })

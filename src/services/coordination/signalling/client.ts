@@ -1,8 +1,8 @@
 /** `system.event`, and a `system.semaphore` that signals: each method is a rule for changing a counter. */
 import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { checkCount, warnOfUnknownOptions } from '../../../base/option-checks.ts'
-import { type RequestOptions, warnOfRequestOptions } from '../../../store/engine-request.ts'
+import { checkCount, checkOptionNames } from '../../../base/option-checks.ts'
+import { type RequestOptions, checkRequestOptions } from '../../../store/engine-request.ts'
 import { checkTarget, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { AcquireOptions, AcquireUnitsOptions } from '../locks/interface.ts'
 import type { Counter, Counters } from './stored-counters.ts'
@@ -27,12 +27,12 @@ export class SemaphoreClient implements SignallingSemaphore {
   }
 
   async acquireAsync(options: AcquireUnitsOptions = {}): Promise<void> {
-    warnOfUnknownOptions('acquireAsync', options, ['signal', 'timeoutMs', 'count'])
+    checkOptionNames('acquireAsync', options, ['signal', 'timeoutMs', 'count'])
     await this.#acquire(options.count ?? 1, true, options)
   }
 
   async tryAcquire(count = 1, options?: RequestOptions): Promise<boolean> {
-    warnOfRequestOptions('tryAcquire', options)
+    checkRequestOptions('tryAcquire', options)
     return await this.#acquire(count, false, options)
   }
 
@@ -49,7 +49,7 @@ export class SemaphoreClient implements SignallingSemaphore {
   }
 
   async release(count = 1, options?: RequestOptions): Promise<void> {
-    warnOfRequestOptions('release', options)
+    checkRequestOptions('release', options)
     checkCount('count', count, 1, unitsMax)
     const next = (units: number): number => {
       if (units + count <= unitsMax) return units + count
@@ -90,7 +90,7 @@ export class EventClient implements SystemEvent {
   }
 
   async waitAsync(options?: AcquireOptions): Promise<void> {
-    warnOfRequestOptions('waitAsync', options)
+    checkRequestOptions('waitAsync', options)
     let first: number | undefined
     const next = (changes: number): number | undefined => {
       first ??= changes
@@ -100,7 +100,7 @@ export class EventClient implements SystemEvent {
   }
 
   async #change(operation: 'set' | 'clear', options: RequestOptions | undefined): Promise<void> {
-    warnOfRequestOptions(operation, options)
+    checkRequestOptions(operation, options)
     const next = (changes: number): number => (isOdd(changes) === (operation === 'set') ? changes : changes + 1)
     await this.#counters().apply(this.#counter, { operation, right: 'modify', next }, options)
   }

@@ -7,7 +7,7 @@ import { attempt } from '../../../base/thrown.ts'
 import { asRead, entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import { request, type RequestOptions, warnOfRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
+import { request, type RequestOptions, checkRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
 import { decodeRow, pathOf } from '../../../store/row-formats.ts'
 import type { Discarded, Discarding } from '../../members/discard-report.ts'
 import { countsOf, type Cursor, cursorAt, openMax, prune, reopen, roomIn } from './cursor.ts'
@@ -163,14 +163,14 @@ export class SubscriptionClient implements Subscription {
     )
   }
 
-  #request<Result>(
+  async #request<Result>(
     subject: string,
     use: Use,
     options: RequestOptions | undefined,
     work: (log: Log, progress: WriteGuard) => Promise<Result>,
   ): Promise<Result> {
-    warnOfRequestOptions(`subscription.${subject}`, options)
-    return request(this.#member, { ...options, subject }, async (progress) => {
+    checkRequestOptions(`subscription.${subject}`, options)
+    return await request(this.#member, { ...options, subject }, async (progress) => {
       const log = await this.#open(use, progress.signal)
       await log.row.read()
       return await work(log, progress)

@@ -5,7 +5,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
-import { checkCount, warnOfUnknownOptions } from '../../../base/option-checks.ts'
+import { checkCount, checkOptionNames } from '../../../base/option-checks.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -14,7 +14,7 @@ import { entriesAt } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
 import { type Condition, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
-import { request, type RequestOptions, warnOfRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
+import { request, type RequestOptions, checkRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
 import { resourceIs, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
@@ -96,7 +96,7 @@ export class TupleSpaces {
   open(target: ResourceTarget, schema: StandardSchemaV1): TupleSpace {
     const space = { target, schema }
     const finder = (use: Search['use'], waits: boolean) => async (pattern: unknown, options?: TupleTakeOptions) => {
-      warnOfUnknownOptions(use, options, use === 'in' ? ['signal', 'timeoutMs', 'attempts'] : ['signal', 'timeoutMs'])
+      checkOptionNames(use, options ?? {}, use === 'in' ? ['signal', 'timeoutMs', 'attempts'] : ['signal', 'timeoutMs'])
       const attempts = options?.attempts ?? undefined
       if (attempts !== undefined && attempts !== Infinity) checkCount('attempts', attempts, 1)
       const search = { ...space, use, terms: termsOfPattern(this.#member.crypto, pattern), attempts, waitMs: 0 }
@@ -385,7 +385,7 @@ export class TupleSpaces {
     options: RequestOptions | undefined,
     work: (resource: Resource, guard: WriteGuard) => Promise<Answer>,
   ): Promise<Answer> {
-    warnOfRequestOptions(use, options)
+    checkRequestOptions(use, options)
     return request(this.#member, { ...options, subject: use }, async (guard) =>
       work(await this.#resourceOf(space, use, guard), guard),
     )
@@ -402,7 +402,7 @@ export class TupleSpaces {
     options: RequestOptions | undefined,
     taken?: { readonly fence: Condition; readonly removal: readonly Operation[] },
   ): Promise<void> {
-    warnOfRequestOptions(subject, options)
+    checkRequestOptions(subject, options)
     const { crypto, ownership } = this.#member
     const key = `tuple-receipt/${this.#newName()}`
     const added: { readonly name: string; readonly tuple: unknown }[] = []

@@ -121,7 +121,11 @@ export class Objects {
     return clientOf(service, functions) as ObjectClient<Ops>
   }
 
-  async create(service: Service, path: string, options: CallOptions = {}): Promise<Capability> {
+  async create(
+    service: Service,
+    path: string,
+    options: Pick<CallOptions, 'signal' | 'timeoutMs'> = {},
+  ): Promise<Capability> {
     checkHasState(service)
     checkOptionNames('createObject', options, ['signal', 'timeoutMs'])
     checkOptions(options)

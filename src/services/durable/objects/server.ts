@@ -177,7 +177,7 @@ function checkServeOptions({ service, handlers }: OwnerParts, options: ObjectSer
   for (const operation of Object.keys(service.operations)) handlerOf(service, handlers, operation)
   checkOptionNames(`The server of ${service.name}, a service with state,`, options, ['idleMs', 'activeMax'])
   const { idleMs = 0, activeMax = 1 } = options
-  checkNumber('idleMs', idleMs, { kind: 'duration', allowsInfinity: true, coerces: true })
+  checkNumber('idleMs', idleMs, { kind: 'duration', allowsInfinity: true })
   checkCount('activeMax', activeMax, 1, Infinity)
 }
 

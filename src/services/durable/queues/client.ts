@@ -10,8 +10,7 @@ import {
   checkNumber,
   checkOneOf,
   checkOptionNames,
-  warnOfNumber,
-  warnOfUnknownOptions,
+  warnOfMagnitude,
   warnOnce,
 } from '../../../base/option-checks.ts'
 import { originalOf } from '../../../base/object-view.ts'
@@ -27,7 +26,7 @@ import {
   type QueueSettings,
   type Rate,
 } from '../../../platform/run-store.ts'
-import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
+import { request, checkRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
 import { decodeRow, encodeRow, pathOf } from '../../../store/row-formats.ts'
 import type { Values } from '../../contents/client.ts'
 import { checkTarget, type Resources, type ResourceTarget, type ResourceUse } from '../../naming/resources/client.ts'
@@ -311,13 +310,13 @@ class QueueClient implements Queue {
   constructor(parts: () => Parts, find: Finder) {
     this.#parts = parts
     this.#find = (use, options) => {
-      warnOfRequestOptions(anyMethod, options)
+      checkRequestOptions(anyMethod, options)
       return find(use, options)
     }
   }
 
   async pause(given: QueuePauseOptions = {}): Promise<void> {
-    warnOfUnknownOptions(anyMethod, given, ['forMs', 'untilMs', 'signal', 'timeoutMs'])
+    checkOptionNames(anyMethod, given, ['forMs', 'untilMs', 'signal', 'timeoutMs'])
     checkPause(given)
     const { id, ask } = await this.#open(steer, given)
     const { member } = this.#parts()
@@ -332,7 +331,7 @@ class QueueClient implements Queue {
   }
 
   async resume(options: RunCallOptions = {}): Promise<void> {
-    warnOfRequestOptions(anyMethod, options)
+    checkRequestOptions(anyMethod, options)
     const { id, ask } = await this.#open(steer, options)
     await ask((guard) => this.#change(id, { kind: 'resume' }, guard))
   }
@@ -353,7 +352,7 @@ class QueueClient implements Queue {
   }
 
   async describe(options: QueueDescribeOptions = {}): Promise<QueueDescription> {
-    warnOfUnknownOptions(anyMethod, options, ['countDone', 'signal', 'timeoutMs'])
+    checkOptionNames(anyMethod, options, ['countDone', 'signal', 'timeoutMs'])
     checkFlag('countDone', options.countDone)
     const queue = await this.#open(observe, options)
     const { engine } = this.#parts().member
@@ -364,7 +363,7 @@ class QueueClient implements Queue {
   }
 
   async *failed(options: RunCallOptions = {}): AsyncGenerator<FailedJob> {
-    warnOfRequestOptions(anyMethod, options)
+    checkRequestOptions(anyMethod, options)
     const { id, ask } = await this.#open(observe, options)
     const { engine } = this.#parts().member
     // A job that is retried and fails again must not be listed twice.
@@ -378,6 +377,7 @@ class QueueClient implements Queue {
   }
 
   async retryFailed(options: RetryFailedOptions = {}): Promise<number> {
+    checkOptionNames('retryFailed', options, ['unless', 'deadlineMs', 'onUnchanged', 'signal', 'timeoutMs'])
     checkChangeOptions(options)
     const { unless, deadlineMs, onUnchanged, ...wait } = options
     await this.#find(steer, wait)
@@ -602,7 +602,7 @@ function checkedRate(name: string, rate: Rate): Rate {
   checkOptionNames(name, rate, ['calls', 'perMs'])
   const calls = checkedCount(`${name}.calls`, rate.calls)
   const perMs = checkedCount(`${name}.perMs`, rate.perMs)
-  warnOfNumber(`${name}.perMs`, perMs)
+  warnOfMagnitude(`${name}.perMs`, perMs, 'duration')
   return { calls, perMs }
 }
 

@@ -36,7 +36,7 @@ export function checkMiddleware(work: string, middleware: Middleware): void {
   const subject = `middleware of work ${work}`
   const given = Object(middleware) as Record<string, unknown>
   // An instance of a class may have fields of its own.
-  if (given.constructor?.name === 'Object') checkOptionNames(`The ${subject}`, given, methodNames)
+  if (given.constructor?.name === 'Object') checkOptionNames(`The ${subject}`, middleware, methodNames)
   const methods = methodNames.map((name) => given[name]).filter((method) => method !== undefined)
   if (methods.length === 0 || methods.some((method) => typeof method !== 'function'))
     throw invalidOption(subject, 'not valid', 'an object with some of the methods carry, execution and step')

@@ -3,7 +3,8 @@
  *
  * A daemon and the module that it runs may use different copies of the package, so they are recognised by a global symbol.
  */
-import { checkFlag, warnOfNumber } from '../../../base/option-checks.ts'
+import { literalOf } from '../../../base/cardumen-error.ts'
+import { checkFlag, warnOfMagnitude, warnOnce } from '../../../base/option-checks.ts'
 import { attempt, fieldOf } from '../../../base/thrown.ts'
 
 const kindKey = Symbol.for('cardumen.retry.error')
@@ -38,8 +39,15 @@ export class RetryAfterError extends Error {
     this.retryAfter = retryAfter
     checkFlag('usesAttempt', options?.usesAttempt)
     if (options?.usesAttempt === false) this.usesAttempt = false
-    if (typeof retryAfter !== 'object' || retryAfter === null)
-      warnOfNumber('retryAfter', retryAfter, { kind: 'duration', least: -Infinity })
+    // The value often comes from a header of a reply. Refusing it would hide the failure that this error reports.
+    if (typeof retryAfter === 'number' && Number.isFinite(retryAfter))
+      warnOfMagnitude('retryAfter', retryAfter, 'duration')
+    else if (Object(retryAfter) !== retryAfter)
+      warnOnce(
+        'CARDUMEN_DOUBTFUL_OPTION',
+        `retryAfter is ${literalOf(retryAfter)},`,
+        () => 'so the backoff applies. Give a number of milliseconds or a Date.',
+      )
   }
 
   /** Also true for an instance from another copy of the package. */

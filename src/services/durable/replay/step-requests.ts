@@ -7,7 +7,7 @@ import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
-import { checkFlag, type Refusal, warnOfUnknownOptions } from '../../../base/option-checks.ts'
+import { checkFlag, type Refusal } from '../../../base/option-checks.ts'
 import {
   checkDelay,
   checkOptions,
@@ -213,7 +213,7 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
             `of type ${typeof work}`,
             'a function, such as () => step(…)',
           )
-        warnOfUnknownOptions('step.cleanup', options, ['repeatable'])
+        if (options !== undefined) checkOptions(options, ['repeatable'], refusalOf('cleanup'))
         checkFlag('repeatable of step.cleanup', options?.repeatable)
         return Promise.resolve(handler.cleanUp(work, options?.repeatable))
       }),

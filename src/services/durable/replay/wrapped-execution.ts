@@ -1,8 +1,8 @@
 /**
- * An execution inside `middleware.execution` or `around`, for a worker and for a test.
+ * An execution inside `middleware.execution`, for a worker and for a test.
  *
  * A middleware fails closed. The function is called only through its `next`, and the end is reported only when the middleware
- * has ended too, so that its error can still fail the attempt. `around` has no say in either.
+ * has ended too, so that its error can still fail the attempt.
  *
  * A middleware sees a failure only after the replayer has decided whether to undo. If it makes the failure final, the run is
  * replayed once more for its undos. That is not stored: after a crash, the replay fails alike, and the middleware answers again.
@@ -30,8 +30,6 @@ type Create = (history: RunHistory, thread: ReplayThread) => Executing
 export interface Wrapping {
   readonly run: WorkRun
   readonly middleware: Middleware | undefined
-  /** Takes the place of `middleware.execution`. */
-  readonly around?: Middleware['execution'] | undefined
   /** Called in the wrapper's context, before the function. */
   readonly onEntered?: (() => void) | undefined
   /** The wrapper has thrown an error that does not become the outcome. */
@@ -39,8 +37,8 @@ export interface Wrapping {
 }
 
 export function wrapExecution(wrapping: Wrapping, history: RunHistory, plain: ReplayThread, create: Create): Executing {
-  const { run, middleware, around } = wrapping
-  const isWrapped = around !== undefined || middleware?.execution !== undefined
+  const { run, middleware } = wrapping
+  const isWrapped = middleware?.execution !== undefined
   if (!isWrapped && middleware?.step === undefined) return create(history, plain)
   const wrapStep: StepWrapper = (name, { key, attempt }, body) =>
     wrapBody('step', (next) => middleware?.step?.({ name, key, attempt, run }, next), body)
@@ -57,8 +55,6 @@ class WrappedExecution implements Executing {
   readonly #inner: Executing
   /** What `next` returns. */
   readonly #executed = Promise.withResolvers<ExecutionState>()
-  /** Resolves when a cancellation has waited long enough for `around`. */
-  readonly #overdue = Promise.withResolvers<void>()
   /** A replayer must take no turn before its function is called. Undefined from then on. */
   #held: ToReplayer[] | undefined = []
   #innerEnd: ReplayEnd | undefined
@@ -94,8 +90,6 @@ class WrappedExecution implements Executing {
 
   start(target: DurableFunction): void {
     this.#limitWrapper()
-    // Unlike a timer, this reaction has the context of the job.
-    void this.#overdue.promise.then(() => void this.#next(target))
     void this.#wrap(() => this.#next(target))
   }
 
@@ -115,17 +109,16 @@ class WrappedExecution implements Executing {
   }
 
   async #wrap(next: () => Promise<ExecutionState>): Promise<void> {
-    const { run, middleware, around } = this.#wrapping
+    const { run, middleware } = this.#wrapping
     try {
-      await (around === undefined ? middleware?.execution?.(run, next) : around(run, next))
+      await middleware?.execution?.(run, next)
       this.#wrapperEnd = 'returned'
     } catch (error) {
       const isPassedOn = this.#failure !== undefined && error === this.#failure
       this.#wrapperEnd = isPassedOn ? 'returned' : { error }
-      if (!isPassedOn && (around !== undefined || this.#isClosed)) this.#wrapping.onIgnored?.(error)
+      if (!isPassedOn && this.#isClosed) this.#wrapping.onIgnored?.(error)
     }
-    if (around !== undefined) void next()
-    else if (this.#innerEnd !== undefined) this.#conclude(this.#innerEnd)
+    if (this.#innerEnd !== undefined) this.#conclude(this.#innerEnd)
     else if (this.#held !== undefined)
       this.#fail(this.#wrapperEnd === 'returned' ? nextNotCalled('execution') : this.#wrapperEnd.error)
   }
@@ -147,12 +140,11 @@ class WrappedExecution implements Executing {
     if (end.kind === 'failed') {
       this.#failure = decodeCopy(end.value)
       // The stored copy has lost its class, by which a middleware may tell errors apart.
-      const cause = this.#wrapping.around === undefined ? this.#thrown?.error : undefined
+      const cause = this.#thrown?.error
       if (isError(this.#failure) && isError(cause)) this.#failure.cause = cause
       this.#executed.reject(this.#failure)
     } else this.#executed.resolve(end.kind === 'done' || end.kind === 'cancelled' ? 'ended' : 'waiting')
-    if (this.#wrapping.around !== undefined) this.#end(end)
-    else if (this.#wrapperEnd === undefined) this.#limitWrapper()
+    if (this.#wrapperEnd === undefined) this.#limitWrapper()
     else this.#conclude(end)
   }
 
@@ -208,11 +200,9 @@ class WrappedExecution implements Executing {
     const remark = 'The middleware was still running.'
     if (reason !== undefined && end === undefined && isUntouched === true)
       giveUpAfter(0, () => outcomeOfCancellation(key, reason))
-    else if (reason !== undefined && this.#wrapping.around !== undefined)
-      this.#cancelTimer = this.#thread.clock.after(wrapperMsMax, this.#overdue.resolve)
     else if (reason !== undefined)
       giveUpAfter(wrapperMsMax, () => outcomeOfCancellation(key, reason, `The run could not clean up. ${remark}`))
-    else if (attemptLimit !== undefined && this.#wrapping.around === undefined)
+    else if (attemptLimit !== undefined)
       giveUpAfter(attemptLimit.timeoutMs, () => outcomeOfTimeout(key, attemptLimit, remark))
   }
 

@@ -127,7 +127,7 @@ describe('a start', () => {
     for (const options of [{ deadlineMs: -1 }, { retentionMs: Number.NaN }, { timeoutMs: '1' as never }, { on: 'm1' }])
       await assert.rejects(shop.echo.with(options).start(1), { code: 'option-invalid' })
     for (const options of [{ id: 'k' }, 'k'])
-      await assert.rejects(shop.echo.with(options as never).start(1), { message: /has no option.*\{ key/ })
+      assert.throws(() => shop.echo.with(options as never), { message: /has no option.* key,|an object with options/ })
     await assert.rejects(shop.echo.start({ call: () => 1 }), {
       code: 'cannot-travel',
       message: /^echo: args\[0\]\.call/,

@@ -147,7 +147,11 @@ describe('starting jobs', () => {
         [{ queue: null }, /queue/],
       ]
       for (const [options, message] of cases)
-        await assert.rejects(start('echo', 1, options), { code: 'option-invalid', executed: 'no', message })
+        await assert.rejects(async () => await start('echo', 1, options), {
+          code: 'option-invalid',
+          executed: 'no',
+          message,
+        })
       assert.equal(await countStoredRuns(system.internals.member.engine), 0)
     }))
 

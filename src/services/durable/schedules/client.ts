@@ -1,12 +1,12 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
-import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfNumber } from '../../../base/option-checks.ts'
+import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfMagnitude } from '../../../base/option-checks.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import { request, warnOfRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
+import { request, checkRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
 import type { Discarded, Discarding } from '../../members/discard-report.ts'
 import { isWorkPaused, workPausedText } from '../../members/work-pause.ts'
 import { type DurableClient, type PlannedStart, type RunCallOptions, type RunHandle, together } from '../runs/client.ts'
@@ -424,19 +424,19 @@ export class ScheduleClient implements Schedules {
     }
   }
 
-  #request<Answer>(
+  async #request<Answer>(
     target: ResourceTarget,
     operation: keyof Schedule | 'declare',
     options: RunCallOptions,
     attempt: (resource: Resource, guard: WriteGuard) => Promise<Answer>,
   ): Promise<Answer> {
-    if (operation !== 'declare' && operation !== 'reschedule') warnOfRequestOptions(`schedule.${operation}`, options)
+    if (operation !== 'declare' && operation !== 'reschedule') checkRequestOptions(`schedule.${operation}`, options)
     const { signal, timeoutMs } = options
     const { member, resources } = this.#parts
     const isPath = typeof target === 'string'
     const use = { rights: operation === 'describe' ? rights.read : rights.modify, operation }
     const subject = `${operation} ${isPath ? target : 'schedule'}`
-    return request(member, { subject, signal, timeoutMs }, async (guard) => {
+    return await request(member, { subject, signal, timeoutMs }, async (guard) => {
       // Only a declaration creates a name, or revives a capability.
       if (!isPath && operation === 'declare') await resources.revive(target, use)
       const resource =
@@ -456,7 +456,7 @@ function checkedInterval(interval: ScheduleInterval, timeZone: string): Schedule
   checkOptionNames('The interval of a schedule', interval, ['every'])
   const { every } = interval
   checkCount('every', every, intervalMsMin, lastInstantMs)
-  warnOfNumber('every', every)
+  warnOfMagnitude('every', every, 'duration')
   if (timeZone !== 'UTC') throw invalidOption('timeZone', timeZone, 'left out, or given with a cron pattern')
   return { timing: every, written: intervalInWords(every), timeZone }
 }

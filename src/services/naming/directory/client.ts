@@ -6,7 +6,7 @@
  * answer was lost, the error says `executed: 'unknown'`.
  */
 import { backoffMs } from '../../../base/backoff.ts'
-import { warnOfNumber, warnOfUnknownOptions } from '../../../base/option-checks.ts'
+import { checkOptionalNumber, checkOptionNames, checkWait } from '../../../base/option-checks.ts'
 import { isServerGone, isTemporary } from '../../../base/temporary-errors.ts'
 import type { Capability, Restriction } from '../../../kernel/capabilities/capability.ts'
 import { hasRights, rights, rightsOf } from '../../../kernel/capabilities/rights.ts'
@@ -116,9 +116,15 @@ export class Directory {
    * `name-invalid`, and what a call throws.
    */
   lookup(path: string, options: LookupOptions = {}): Promise<Found> {
-    warnOfUnknownOptions('lookup', options, lookupOptionNames)
+    // An async function would make a second promise for each answer from the cache.
+    try {
+      checkOptionNames('lookup', options, lookupOptionNames)
+      checkOptionalNumber('maxAgeMs', options.maxAgeMs)
+      checkWait(options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
     const { maxAgeMs = 0 } = options
-    warnOfNumber('maxAgeMs', maxAgeMs)
     const known = maxAgeMs > 0 ? this.#cache.find(path, this.#connection.now() - maxAgeMs) : undefined
     return known ?? this.#lookUp(path, options)
   }
@@ -133,7 +139,7 @@ export class Directory {
    * moments.
    */
   async *list(path = '/', options: ListOptions = {}): AsyncGenerator<Row> {
-    warnOfUnknownOptions('list', options, ['prefix', 'after', 'columns', 'capabilities', 'signal'])
+    checkOptionNames('list', options, ['prefix', 'after', 'columns', 'capabilities', 'signal'])
     const { columns = false, capabilities = false, prefix, signal } = options
     const at = await this.#capabilityOf(path, signal === undefined ? {} : { signal })
     const wanted = { columns, capabilities, prefix, rowsMax: rowsPerPageMax }
@@ -159,7 +165,7 @@ export class Directory {
 
   /** Adds a name. Resolves to its version. @throws CardumenError `name-exists`, `right-missing`, `directory-full`. */
   async enter(path: string, capability: Capabilities, options: { readonly masks?: GivenMasks } = {}): Promise<number> {
-    warnOfUnknownOptions('enter', options, ['masks'])
+    checkOptionNames('enter', options, ['masks'])
     const masks = bitsOf(options.masks)
     const capabilities = listOf(capability)
     const ask: Ask = (client, names, call) => client.enter({ path: names, capabilities, masks }, call)
@@ -171,7 +177,7 @@ export class Directory {
    * @throws CardumenError `name-clash` if the version is no longer `expected`.
    */
   async replace(path: string, capability: Capabilities, options: { readonly expected: number }): Promise<number> {
-    warnOfUnknownOptions('replace', options, ['expected'])
+    checkOptionNames('replace', options, ['expected'])
     const capabilities = listOf(capability)
     const { expected } = options
     return this.#write(path, (client, names, call) => client.replace({ path: names, capabilities, expected }, call))
@@ -179,7 +185,7 @@ export class Directory {
 
   /** Removes the name, not the object. For seven days, it also succeeds for the name that went with a removed schedule. */
   async remove(path: string, options: { readonly expected?: number } = {}): Promise<number> {
-    warnOfUnknownOptions('remove', options, ['expected'])
+    checkOptionNames('remove', options, ['expected'])
     try {
       return await this.removeListed(path, options.expected)
     } catch (error) {
@@ -237,7 +243,7 @@ export class Directory {
 
   /** Changes which rights the holders of each column get through a name. */
   async chmod(path: string, given: GivenMasks, options: { readonly expected?: number } = {}): Promise<number> {
-    warnOfUnknownOptions('chmod', options, ['expected'])
+    checkOptionNames('chmod', options, ['expected'])
     const { expected } = options
     const masks = bitsOf(given) ?? []
     return this.#write(path, (client, names, call) => client.chmod({ path: names, masks, expected }, call))
@@ -272,7 +278,7 @@ export class Directory {
     path: string,
     options: { readonly masks?: GivenMasks; readonly columns?: readonly string[] } = {},
   ): Promise<Directory> {
-    warnOfUnknownOptions('create', options, ['masks', 'columns'])
+    checkOptionNames('create', options, ['masks', 'columns'])
     return this.#at((await this.createWithMode(path, options)).capability)
   }
 
@@ -366,8 +372,8 @@ export class Directory {
     options: WatchOptions,
     onPosition?: (from: number) => void,
   ): AsyncGenerator<DirectoryEvent, void> {
-    warnOfUnknownOptions('watch', options, ['from', 'signal'])
-    warnOfNumber('from', options.from, { kind: 'count' })
+    checkOptionNames('watch', options, ['from', 'signal'])
+    checkOptionalNumber('from', options.from, { kind: 'count' })
     const { signal } = options
     const at = await this.#capabilityOf(path, signal === undefined ? {} : { signal })
     yield* watchDirectory(this.#connection, at, options, onPosition)
@@ -376,16 +382,6 @@ export class Directory {
   /** The same directory with fewer rights, to pass on. No message is sent. */
   restrict(restriction: Restriction): Directory {
     return this.#at(this.capability.restrict(restriction))
-  }
-
-  /** @deprecated Use `getMasks`. */
-  getmasks(path: string): Promise<Masks> {
-    return this.getMasks(path)
-  }
-
-  /** @deprecated Use `lookupMany`. */
-  setlookup(paths: readonly string[]): Promise<readonly (Found | undefined)[]> {
-    return this.lookupMany(paths)
   }
 
   #at(capability: Capability): Directory {

@@ -7,17 +7,21 @@ import { step } from '../../../../node/jobs/imported-step.ts'
 import { memberScenario } from '../../../../simulator/members/member-scenario.ts'
 import type { World } from '../../../../simulator/members/world.ts'
 import { nodeSurroundings } from '../../../../simulator/node/surroundings.ts'
-import { defineWork, type ServeWorkOptions } from '../../work/interface.ts'
+import { defineWork } from '../../work/interface.ts'
 
 it('a run that is due by a fast clock waits for the clock of its worker, or for a message', notQuick, async () => {
-  const work = defineWork('waits', { wait: () => step.receive('note', truth(), { timeoutMs: 30_000 }) })
   let executions = 0
-  const around: ServeWorkOptions['around'] = () => executions++
+  const work = defineWork('waits', {
+    wait() {
+      executions++
+      return step.receive('note', truth(), { timeoutMs: 30_000 })
+    },
+  })
   const direct = async (world: World): Promise<void> => {
     world.inject({ kind: 'clock-jump', member: 'm2', jumpMs: 60_000, atMs: 0 })
     await world.on('m2', (system) => system.serve(work, { queues: ['/queues/other'] }))
     await world.on('m1', async (system) => {
-      await system.serve(work, { around })
+      await system.serve(work)
       const run = await system.open(work).wait.with({ queue: '/queues/waits' }).start()
       await world.sleep(3_000)
       assert.deepEqual(

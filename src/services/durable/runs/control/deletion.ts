@@ -110,7 +110,7 @@ export class Deletion {
 
   async deleteRun(key: string): Promise<void> {
     try {
-      const run = await withStoredKey(this.#engine, key, (stored) => existingRow(this.#engine, stored))
+      const run = await withStoredKey(key, (stored) => existingRow(this.#engine, stored))
       await this.#delete([run], () => true, [])
     } catch (error) {
       if (isUnreadable(error)) this.#kept.set(key, 'unreadable')

@@ -2,7 +2,7 @@
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { decodeCopy } from '../../../../base/codec/codec.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
-import { checkOneOf, warnOnce } from '../../../../base/option-checks.ts'
+import { checkOneOf, guessFor, unknownOptionIn, warnOnce } from '../../../../base/option-checks.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
 import { conflictChoices, resolveRun } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
@@ -29,7 +29,7 @@ const optionNames = [
   'timeoutMs',
   'signal',
 ]
-const optionsOfWith = new Set([...optionNames, 'idempotent', 'on', 'allocation', 'onProgress'])
+const optionsOfWith = [...optionNames, 'idempotent', 'on', 'allocation', 'onProgress']
 
 export interface Call extends Retention {
   readonly functionName: string
@@ -157,7 +157,7 @@ export class Planner {
   }
 
   #check(target: RemoteTarget, input: Uint8Array, takesKey: boolean): CheckedOptions {
-    checkOptionNames(target)
+    checkStartOptions(target)
     const options: StartOptions & RunCallOptions = target.options
     if (options.onConflict !== undefined) checkOneOf('onConflict', options.onConflict, conflictChoices)
     const isOnlyNamed = target.defaults === undefined && workNameOf(target.url) !== undefined
@@ -208,13 +208,14 @@ function digits(value: number, count: number): string {
   return Math.floor(value).toString(36).padStart(count, '0')
 }
 
-function checkOptionNames({ functionName, options }: RemoteTarget): void {
+function checkStartOptions({ functionName, options }: RemoteTarget): void {
   // With a misspelt key, a repeated start would do the work twice.
-  const unknown = Object.keys(options).find((option) => !optionsOfWith.has(option))
+  const unknown = unknownOptionIn(options, optionsOfWith)
   if (unknown !== undefined)
     throw new CardumenError(
       'option-invalid',
       `${functionName}: a start has no option "${unknown}"; use with({ ${optionNames.join(', ')} }).`,
+      { hint: guessFor(unknown, optionNames) },
     )
   const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)
   if (unfit !== undefined)

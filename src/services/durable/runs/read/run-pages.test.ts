@@ -8,7 +8,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { playOnHosts } from '../../../../simulator/members/fixtures/on-hosts.ts'
 import type { System } from '../../../system.ts'
-import { type RunFilter, type RunSearchPage, type RunState, runStates, type RunSummary } from '../../run-types.ts'
+import { type RunFilter, type RunState, runStates, type RunSummary } from '../../run-types.ts'
 import { firstRow, retryOf } from '../state/run-transactions.ts'
 import { failedRuns, listRuns, stuckRuns } from './inspect.ts'
 import { existingRun, hasEnded, type RunRow, type StoredState } from '../state/rows.ts'
@@ -226,38 +226,11 @@ describe('the filter of runs', () => {
         await assert.rejects(Array.fromAsync(system.runs.search(search)), { code: 'option-invalid' })
     }))
 
-  it('continues at a cursor of 0.3.0 with the runs that its search had not reached', () =>
-    play(async ({ system, engine }) => {
-      const rows = {
-        a: ended(10, { retentionMs: farMs + 100 }),
-        b: ended(20),
-        c: ended(20),
-        d: ended(30),
-        e: rowOf('ready', { startedAtMs: 25 }),
-        f: rowOf('waiting', { startedAtMs: 5 }),
-        g: rowOf('stopped'),
-      }
-      for (const [key, row] of Object.entries(rows)) await storeRows(engine, [key], () => row)
-      const cases = {
-        'all/9007199254740971/b': 'cafg',
-        'live/9007199254740966/e': 'dcbafg',
-        'ended/0000000000000000/g': 'dcba',
-        'ended/8999199254740881/a': 'dcb',
-        'ended/8999199254740971/b': 'c',
-        'ended/8999199254740971/x-1+02/b': 'cb',
-      }
-      for (const [first, keys] of Object.entries(cases)) {
-        const found: string[] = []
-        let cursor: string | undefined = first
-        while (cursor !== undefined) {
-          const pages: RunSearchPage[] = await Array.fromAsync(system.runs.search({ cursor, limit: 1 }))
-          found.push(...pages.flatMap(({ runs }) => runs.map(({ key }) => key)))
-          cursor = pages.at(-1)?.cursor
-        }
-        assert.equal(found.join(''), keys, first)
-      }
-      for (const cursor of ['all/1/a', 'all,1/a', '%,1/a'])
-        await assert.rejects(Array.fromAsync(system.runs.search({ cursor })), { code: 'option-invalid' })
+  it('refuses a cursor of another form, and says to start again', () =>
+    play(async ({ system }) => {
+      const refusal = { code: 'option-invalid', message: /start the search again/ }
+      for (const cursor of ['all/9007199254740971/b', 'all%2F9007199254740971%2Fb,20/c', '20/\ud800'])
+        await assert.rejects(Array.fromAsync(system.runs.search({ cursor })), refusal)
     }))
 
   it('continues a search at its cursor, also within one millisecond', () =>

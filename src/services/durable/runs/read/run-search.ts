@@ -5,14 +5,14 @@ import type { RunSearch, RunSearchPage } from '../../run-types.ts'
 import { readableRunOf } from '../state/rows.ts'
 import { newestFirst, pagesOfRuns } from './run-pages.ts'
 import { criteriaOf, readVerdict } from './run-filter.ts'
-import { cursorAfter, positionOf, wasPassedEarlier } from './search-cursor.ts'
+import { cursorAfter, positionOf } from './search-cursor.ts'
 
 /** The last page has no cursor, unless `limit` has ended the search. */
 export async function* searchPages(
   engine: Engine,
   search: RunSearch,
 ): AsyncGenerator<Omit<RunSearchPage, 'runs'> & { readonly entries: readonly RunEntry[] }> {
-  const position = positionOf(search.cursor)
+  const after = positionOf(search.cursor)
   const criteria = await criteriaOf(engine, search)
   let left = search.limit ?? Infinity
   let scanned = 0
@@ -23,18 +23,17 @@ export async function* searchPages(
     reachedMs,
     ...(skipped.large + skipped.unreadable > 0 && { skipped: { ...skipped } }),
   })
-  for await (const page of pagesOfRuns(engine, criteria, { ...newestFirst, after: position.after })) {
-    const unseen = page.filter((entry) => !wasPassedEarlier(entry, position))
+  for await (const page of pagesOfRuns(engine, criteria, { ...newestFirst, after })) {
     const verdicts = await Promise.all(
-      unseen.map((entry) => readVerdict(engine, criteria, entry.key, readableRunOf(entry))),
+      page.map((entry) => readVerdict(engine, criteria, entry.key, readableRunOf(entry))),
     )
     for (const verdict of verdicts) if (verdict === 'large' || verdict === 'unreadable') skipped[verdict]++
-    const entries = unseen.filter((_, at) => verdicts[at] === 'match').slice(0, left)
+    const entries = page.filter((_, at) => verdicts[at] === 'match').slice(0, left)
     left -= entries.length
     scanned += page.length
     const passed = (left === 0 ? entries : page).at(-1) as RunEntry
     reachedMs = passed.facts.atMs
-    yield { entries, ...progress(), cursor: cursorAfter(passed, position) }
+    yield { entries, ...progress(), cursor: cursorAfter(passed) }
     if (left === 0) return
   }
   yield { entries: [], ...progress(), cursor: undefined }

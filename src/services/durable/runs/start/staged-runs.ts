@@ -128,7 +128,7 @@ export async function stageMessage(
     return [partition, stagedMessageOf(run, message)]
   }
   await staged.stage(transaction, () =>
-    request(member, asked, (guard) => retryWhileCancelling(clock, guard, () => withStoredKey(engine, key, writeTo))),
+    request(member, asked, (guard) => retryWhileCancelling(clock, guard, () => withStoredKey(key, writeTo))),
   )
 }
 
@@ -137,7 +137,7 @@ type RunAppliers = { start: Applier<StagedStart> } & Record<StagedMessage['kind'
 export function runAppliers(parts: Parts): RunAppliers {
   const send: Applier<StagedMessage> = {
     apply: ([message], writer) =>
-      withStoredKey(parts.member.engine, message.run, (run) =>
+      withStoredKey(message.run, (run) =>
         storeMessage(parts, run, message, new WriteGuard(writer), { heldUntilMs: -Infinity }),
       ),
   }

@@ -1,4 +1,4 @@
-/** Asks the compiler for every number that a program can pass to the package. */
+/** Asks the compiler for every number and every object of options that a program can pass to the package. */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,12 +16,20 @@ const root = join(import.meta.dirname, '../..')
 const containers = /^(Readonly)?Array$|^Promise(Like)?$|^(Async)?(Iterable|Generator|IterableIterator)$/
 const nestingMax = 3
 
-/**
- * The numeric parameters and options of each function, such as `'System.queue': ['1.rate.perMs', …]`. A path begins
- * with the position of its parameter.
- * @param folder - an empty folder for the compiler's project.
- */
-export function declaredNumbers(folder: string): Map<string, Set<string>> {
+/** Paths by function, such as `'System.queue': ['1.rate.perMs', …]`. A path begins with the position of its parameter. */
+export type Paths = Map<string, Set<string>>
+
+export interface Declarations {
+  /** The numeric parameters and options. */
+  readonly numbers: Paths
+  /** One option of each object that has an optional field. */
+  readonly names: Paths
+  /** The functions that return a promise. */
+  readonly promising: Set<string>
+}
+
+/** @param folder - an empty folder for the compiler's project. */
+export function declaredOptions(folder: string): Declarations {
   const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     readonly exports: Record<string, { readonly default: string }>
   }
@@ -55,7 +63,7 @@ class Walk {
   readonly #checker: Checker
   readonly #held: { readonly name: string; readonly type: Type }[] = []
   readonly #seen = new Set<unknown>()
-  readonly #found = new Map<string, Set<string>>()
+  readonly #found: Declarations = { numbers: new Map(), names: new Map(), promising: new Set() }
 
   constructor(checker: Checker) {
     this.#checker = checker
@@ -73,7 +81,7 @@ class Walk {
     }
   }
 
-  finish(): Map<string, Set<string>> {
+  finish(): Declarations {
     for (const { name, type } of this.#held) {
       for (const member of this.#membersOf(type))
         if (this.#isNew(placeOf(member))) this.#hold(`${name}.${member.name}`, this.#checker.getTypeOfSymbol(member))
@@ -88,7 +96,9 @@ class Walk {
       for (const [index, parameter] of signature.getParameters().entries()) {
         this.#give(name, String(index), this.#checker.getTypeOfSymbol(parameter), 0)
       }
-      this.#hold(`${name}()`, this.#checker.getReturnTypeOfSignature(signature))
+      const result = this.#checker.getReturnTypeOfSignature(signature)
+      if (result?.getSymbol()?.name === 'Promise') this.#found.promising.add(name)
+      this.#hold(`${name}()`, result)
     }
   }
 
@@ -104,12 +114,17 @@ class Walk {
 
   #give(name: string, path: string, whole: Type | undefined, depth: number): void {
     for (const type of this.#partsOf(whole)) {
-      if (type.flags & TypeFlags.Number) this.#found.getOrInsertComputed(name, () => new Set<string>()).add(path)
+      if (type.flags & TypeFlags.Number) this.#found.numbers.getOrInsert(name, new Set()).add(path)
       if (!type.isObjectType() || depth === nestingMax || (type.getSymbol()?.flags ?? 0) & SymbolFlags.Class) continue
       for (const callback of this.#checker.getSignaturesOfType(type, SignatureKind.Call))
         for (const parameter of callback.getParameters())
           this.#hold(`${name}(${parameter.name})`, this.#checker.getTypeOfSymbol(parameter))
-      for (const member of this.#membersOf(type))
+      const members = this.#membersOf(type)
+      const options = members.filter(({ flags }) => flags & SymbolFlags.Optional).map((option) => option.name)
+      // The longest name is still recognisable when it is misspelt.
+      const [longest] = options.toSorted().toSorted((left, right) => right.length - left.length)
+      if (longest !== undefined) this.#found.names.getOrInsert(name, new Set()).add(`${path}.${longest}`)
+      for (const member of members)
         this.#give(name, `${path}.${member.name}`, this.#checker.getTypeOfSymbol(member), depth + 1)
     }
   }
