@@ -46,7 +46,7 @@ usage: npm start -- [folder] [options]
                    and switch one off; needs Linux, etcd and iproute2; implies --quick
   --postgres       keep the state in PostgreSQL: on a temporary server, or if DATABASE_URL
                    is set, there in a schema that is removed at the end
-  --encoding NAME  of files that are neither UTF-8 nor UTF-16, such as windows-1252;
+  --encoding NAME  of files that are not UTF-8, such as windows-1252;
                    without it they are skipped
   --rounds N       measure the speed-up N times, for a steadier figure
   --quick          do not measure the speed-up

@@ -34,8 +34,8 @@ export function describeKill({ name, host, pid }: NamedProcess): string {
 
 export function describeIndex({ index, elapsedMs }: IndexingByMembers, { skipped, bytes }: Listing): readonly string[] {
   const omitted = [
-    [index.binary, 'binary'],
-    [index.otherEncoding, 'in a legacy code page (try --encoding windows-1252)'],
+    [index.binary, 'binary or UTF-16'],
+    [index.otherEncoding, 'not UTF-8 (save them as UTF-8, or try --encoding windows-1252)'],
     [skipped.tooLarge, 'too large'],
     [index.unreadable + skipped.unreadable, 'unreadable'],
     [skipped.links, 'links'],

@@ -29,7 +29,7 @@ export interface Batch {
   /** Position of the first file in the listing. */
   readonly first: number
   readonly paths: readonly string[]
-  /** The encoding of files that are neither UTF-8 nor UTF-16; without it they are skipped. */
+  /** The encoding of files that are not UTF-8; without it they are skipped. */
   readonly encoding?: string | undefined
 }
 

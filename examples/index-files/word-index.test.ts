@@ -136,14 +136,12 @@ describe('the index', () => {
     assert.deepEqual([index.files, index.binary, index.unreadable, index.words], [1, 1, 1, 1])
   })
 
-  it('finds the same words in every encoding of a text', () => {
+  it('finds the same words with a byte order mark, and skips UTF-16', () => {
     const text = 'Bogotá, señor: the naïve café\r\n'
-    const utf16 = Buffer.from(text, 'utf16le')
-    const marked = Buffer.from(`\uFEFF${text}`, 'utf16le')
-    const saved = { text, bom: `\uFEFF${text}`, utf16, marked, swapped: Buffer.from(utf16).swap16() }
-    const index = indexed(folderOf('encodings', { ...saved, 'swapped-marked': Buffer.from(marked).swap16() }))
-    assert.deepEqual([index.files, index.binary, index.termCount], [6, 0, 5])
-    assert.equal(index.query('bogotá').length, 6)
+    const saved = { text, bom: `\uFEFF${text}`, utf16: Buffer.from('plain words', 'utf16le') }
+    const index = indexed(folderOf('encodings', saved))
+    assert.deepEqual([index.files, index.binary, index.termCount], [2, 1, 5])
+    assert.equal(index.query('bogotá').length, 2)
   })
 
   it('includes files in a legacy code page only if it is named', () => {

@@ -1,4 +1,4 @@
-/** Reads the text files that a command is given, and its standard input. `os/text-decoding.ts` says which encodings. */
+/** Reads the text files that a command is given, and its standard input. They must be UTF-8. */
 import { createReadStream } from 'node:fs'
 import { registerHooks } from 'node:module'
 import process from 'node:process'
@@ -8,29 +8,33 @@ import { parseExactJson } from '../base/exact-json.ts'
 import { moduleFailed } from '../base/module-errors.ts'
 import { oneLine } from '../base/safe-text.ts'
 import { messageOf } from '../base/thrown.ts'
-import { checkModuleText, type DecoderOptions, nameOf, PieceDecoder } from '../os/text-decoding.ts'
+import { checkModuleText, checkSize, FileDecoder, linesOf, nameOf } from '../os/text-decoding.ts'
 import { systemErrorText, usageError } from './errors.ts'
 
 /**
  * Returns the whole text of a file; "-" means stdin.
  * @throws CardumenError `option-invalid` if it cannot be read, is not text, or is larger than `bytesMax`.
  */
-export async function readText(path: string, bytesMax: number, options?: DecoderOptions): Promise<string> {
+export async function readText(path: string, bytesMax: number): Promise<string> {
   let text = ''
-  for await (const piece of textPieces(path, bytesMax, options)) text += piece
+  for await (const piece of textPieces(path, bytesMax)) text += piece
   return text
 }
 
-/** Returns the lines of a file, and throws like `readText`. A lone CR ends a line only if no LF separates any two. */
+/** Returns the lines of a file, and throws like `readText`. */
 export async function readTextLines(path: string, bytesMax: number): Promise<string[]> {
-  const text = await readText(path, bytesMax, { hasLines: true })
-  return text.split(text.trim().includes('\n') ? /\r{0,2}\n/ : /\r?\n|\r/)
+  return linesOf(await readText(path, bytesMax))
 }
 
 /** Yields the same text in pieces, for files that may be larger than memory. A piece may end between any two characters. */
-export async function* textPieces(path: string, bytesMax = Infinity, options?: DecoderOptions): AsyncGenerator<string> {
-  const decoder = new PieceDecoder(path, bytesMax, options)
-  for await (const chunk of chunksOf(path)) yield decoder.decode(chunk)
+export async function* textPieces(path: string, bytesMax = Infinity): AsyncGenerator<string> {
+  const decoder = new FileDecoder(path)
+  let sizeBytes = 0
+  for await (const chunk of chunksOf(path)) {
+    sizeBytes += chunk.length
+    checkSize(path, sizeBytes, bytesMax)
+    yield decoder.decode(chunk)
+  }
   yield decoder.end()
 }
 

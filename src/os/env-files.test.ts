@@ -9,11 +9,11 @@ import { readEnvFiles } from './env-files.ts'
 const text = 'KEY=señor # why\nexport LINES="a\nb"\n'
 
 describe('an environment file', () => {
-  it('has the same variables with CRLF, a byte order mark or UTF-16, and a later file has priority', () => {
+  it('has the same variables with CRLF, CR or a byte order mark, and a later file has priority', () => {
     using folder = temporaryFolder()
     const [first, second] = [join(folder.path, 'first'), join(folder.path, 'second')]
     const crlf = `\uFEFF${text.replaceAll('\n', '\r\n')}`
-    for (const bytes of [text, crlf, Buffer.from(crlf, 'utf16le'), Buffer.from(crlf, 'utf16le').swap16()]) {
+    for (const bytes of [text, crlf, text.replaceAll('\n', '\r'), text.replace('\n', '\r')]) {
       writeFileSync(first, bytes)
       assert.deepEqual(readEnvFiles([first]), { KEY: 'señor', LINES: 'a\nb' })
     }
@@ -26,7 +26,7 @@ describe('an environment file', () => {
     const path = join(folder.path, '.env')
     assert.throws(() => readEnvFiles([path]), { code: 'option-invalid', message: /\.env does not exist/ })
     assert.throws(() => readEnvFiles([folder.path]), { code: 'option-invalid', message: /cannot be read/ })
-    for (const bytes of [Buffer.from(text, 'latin1'), `${text.repeat(100)}\0`]) {
+    for (const bytes of [Buffer.from(text, 'latin1'), Buffer.from('KEY=1\n', 'utf16le'), `${text.repeat(100)}\0`]) {
       writeFileSync(path, bytes)
       assert.throws(() => readEnvFiles([path]), { code: 'option-invalid', message: /\.env is not(?!.*KEY)/ })
     }

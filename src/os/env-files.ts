@@ -2,13 +2,13 @@
 import { parseEnv } from 'node:util'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { messageOf } from '../base/thrown.ts'
-import { readTextSync } from './text-decoding.ts'
+import { linesOf, readTextSync } from './text-decoding.ts'
 
 const bytesMax = 1_048_576
 
 /**
  * The variables of the files. As in Node, a later file replaces the values of an earlier one. Unlike Node, it also reads
- * UTF-16 and lines that end in CR alone, and skips a byte order mark.
+ * lines that end in CR alone, and skips a byte order mark.
  * @throws CardumenError `option-invalid` if a file is missing or is not text.
  */
 export function readEnvFiles(paths: readonly string[]): Record<string, string> {
@@ -17,17 +17,13 @@ export function readEnvFiles(paths: readonly string[]): Record<string, string> {
   )
 }
 
-export function envFileText(path: string): string {
-  let text: string
+function envFileText(path: string): string {
   try {
-    text = readTextSync(path, bytesMax)
+    return linesOf(readTextSync(path, bytesMax)).join('\n')
   } catch (cause) {
     if (isCardumenError(cause)) throw cause
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const reason = isMissing ? 'does not exist' : `cannot be read: ${messageOf(cause)}`
     throw new CardumenError('option-invalid', `The environment file ${path} ${reason}.`, { cause })
   }
-  // Node would quote the value when it refuses to start a process with it.
-  if (text.includes('\0')) throw new CardumenError('option-invalid', `${path} is not text: it contains zero bytes.`)
-  return text.includes('\n') ? text : text.replaceAll('\r', '\n')
 }

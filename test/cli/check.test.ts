@@ -88,8 +88,6 @@ describe('cardumen check', () => {
   const encodings: readonly (readonly [name: string, bytes: Buffer])[] = [
     ['UTF-8', Buffer.from(words)],
     ['UTF-8 with a mark and Windows line ends', Buffer.from(`\uFEFF${words.replaceAll('\n', '\r\n\r\n')}`)],
-    ['UTF-16', Buffer.from(`\uFEFF${words}`, 'utf16le')],
-    ['UTF-16, big end first', Buffer.from(`\uFEFF${words}`, 'utf16le').swap16()],
   ]
   for (const [name, bytes] of encodings)
     it(`reads ${name}`, async () => {
@@ -98,10 +96,10 @@ describe('cardumen check', () => {
       assert.match(out, /read → "Bogotà"/)
     })
 
-  it('names the encoding of a file that it cannot read', async () => {
+  it('names a file that is not UTF-8', async () => {
     const { code, err } = await check(Buffer.from(words, 'latin1'))
     assert.equal(code, 2)
-    assert.match(err, /history\.jsonl is not UTF-8: line 1 is in another encoding, probably WINDOWS-1252/)
+    assert.match(err, /history\.jsonl is not UTF-8 text\. Save it as UTF-8/)
   })
 
   it('prints whole numbers with all their digits, also as JSON', async () => {

@@ -18,9 +18,6 @@ const files = {
   solver: '\x7fELF\0libmpi.so.40\0',
   'typo.mts': 'export default { member: {} }',
   'named.mts': 'export const members = {}',
-  'bad.env': 'A=1\nKEY: hunter2\nB=hunter2#3\nC="a"hunter2\nD=#hunter2',
-  'old-mac.env': '# note\rA=1\rKEY: hunter2\r',
-  'good.env': '# note\r\n\r\nexport A = 1 # one\r\nB="two\nlines#"\nC=\nD= # none\n',
   'engine.env': 'CARDUMEN_ENGINE=postgres://ana:hunter2@127.0.0.1/shop',
   'engine.mts': "export default { services: { '/a': { module: 'absent.ts', envFile: 'engine.env' } } }",
   'faults.json': '[{ "kind": "loss", "rate": 0, "atMs": 0, "until": 5 }]',
@@ -48,9 +45,6 @@ const cases: readonly (readonly [line: string, warning: RegExp | undefined])[] =
   ['service apply typo.mts', /"member" in/],
   ['service apply engine.mts', /does not get CARDUMEN_ENGINE from .*engine.env/],
   ['up --members 1 --config named.mts', /default export/],
-  ['up --members 1 --env-file bad.env', /Line 2 .*\n.*Line 3 .*\n.*Line 4 .*\n.*Line 5 .*empty/],
-  ['up --members 1 --env-file old-mac.env', /^[^\n]*Line 3 /],
-  ['up --members 1 --env-file good.env', undefined],
   ['simulate call-machine --seed 1 --faults faults.json', /"until" in .* Did you mean "untilMs"/],
 ]
 

@@ -11,7 +11,7 @@ for (const command of ['work send order-1 address', 'work start shop order', 'ca
   it(`${command} refuses Windows-1252 and endless input`, { skip }, async () => {
     await using box = new Sandbox()
     for (const [line, says] of [
-      [`${western} | cardumen ${command} -`, /not UTF-8.*WINDOWS-1252/],
+      [`${western} | cardumen ${command} -`, /The standard input is not UTF-8/],
       [`cardumen ${command} "$(${western})"`, /is not UTF-8/],
       [`yes ${'1'.repeat(500)} | cardumen ${command} -`, /is larger than/],
     ] as const)

@@ -105,7 +105,7 @@ describe('a start by hand', slow, () => {
     assert.doesNotMatch(shown + (await audit()), /swordfish|started-again/)
     const file = join(box.folder, 'order.json')
     const city = 'Junín'.repeat(20_000)
-    writeFileSync(file, `\ufeff${shown.replace('Lyma', city)}`, 'utf16le')
+    writeFileSync(file, `\ufeff${shown.replace('Lyma', city)}`)
     for (const isNew of [true, false])
       assert.deepEqual(JSON.parse(await work(`rerun ${longKey} --file ${file} --new-key b --json`)), {
         key: 'b',

@@ -108,12 +108,9 @@ it('runs a seed with a planted bug, and shows a command that fails in the same w
   assert.ok(again.stdout.includes(found), again.stdout)
 })
 
-it('gives the same picture in each encoding', variantWithBrowser, async () => {
-  const utf16 = Buffer.from(`\ufeff${bakery.replaceAll('\n', '\r\n')}`, 'utf16le')
-  for (const bytes of [Buffer.from(`\ufeff${bakery}`), utf16, utf16.subarray(2), Buffer.from(utf16).swap16()]) {
-    writeFileSync(pathOf('other.trace'), bytes)
-    await inBothWays(() => page.locator('.row.violation', { hasText: violation }).waitFor())
-  }
+it('gives the same picture with a byte order mark and CRLF', variantWithBrowser, async () => {
+  writeFileSync(pathOf('other.trace'), `\ufeff${bakery.replaceAll('\n', '\r\n')}`)
+  await inBothWays(() => page.locator('.row.violation', { hasText: violation }).waitFor())
 })
 
 it('names what is wrong with a damaged file', variantWithBrowser, async () => {
@@ -121,7 +118,8 @@ it('names what is wrong with a damaged file', variantWithBrowser, async () => {
     ['', /The trace is empty/],
     [bakery.slice(0, -30), /the file ends in the middle/],
     [bakery.split('\n').with(3, '{').join('\n'), /Line 4 of the trace is not JSON/],
-    [gzipSync(bakery), /is not text|is not valid UTF-8/],
+    [gzipSync(bakery), /is not UTF-8 text/],
+    [Buffer.from(bakery, 'utf16le'), /is not UTF-8 text/],
   ] as const) {
     writeFileSync(pathOf('other.trace'), bytes)
     await inBothWays(() => page.getByRole('alert').getByText(message).waitFor())

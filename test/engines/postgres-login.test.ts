@@ -277,18 +277,19 @@ describe("the certificates of libpq's and Prisma's URLs", needsPostgres, () => {
       await refuses(open(`${byName}?sslrootcert=${right}${mode}`), 'engine-refused', /does not support SSL/)
   })
 
-  it('authorities and passwords are read as Windows saves them, and within a bound', async () => {
+  it('authorities and passwords must be UTF-8, with any line ends, and within a bound', async () => {
     const [root, passfile] = [file('saved-ca', ''), file('saved-pgpass', '')]
     const url = `postgres://app@localhost:${server.port}/app?sslmode=verify-full&passfile=${passfile}&sslrootcert=`
-    for (const [head, encoding] of [
-      ['\uFEFF', 'utf8'],
-      ['\uFEFF', 'utf16le'],
-      ['# Producción\r\n', 'latin1'],
-    ] as const) {
-      writeFileSync(root, head + authority.certificate, encoding)
-      writeFileSync(passfile, `${head}*:*:*:*:${appPassword.replaceAll(':', '\\:')}\r\n`, encoding)
-      assert.equal(await outcomeOf(url + root), 'tls', encoding)
+    const line = `*:*:*:*:${appPassword.replaceAll(':', '\\:')}`
+    writeFileSync(root, `\uFEFF${authority.certificate}`)
+    writeFileSync(passfile, line, 'utf16le')
+    await assert.rejects(open(url + root), { message: /saved-pgpass is not UTF-8 text/ })
+    for (const end of ['\r\n', '\r']) {
+      writeFileSync(passfile, `\uFEFF# Producción${end}${line}${end}`)
+      assert.equal(await outcomeOf(url + root), 'tls')
     }
+    writeFileSync(root, authority.certificate, 'utf16le')
+    await refuses(open(url + root), 'option-invalid', /saved-ca is not UTF-8 text/)
     await refuses(open(url + file('large', 'x'.repeat(17_000_000))), 'option-invalid', /is larger than/)
     await refuses(open(`${byName}?sslidentity=${folder.path}/large`), 'option-invalid', /is larger than/)
   })

@@ -110,7 +110,7 @@ const refused: readonly (readonly [line: string, code: number, says: RegExp])[] 
   ['--replay cut.jsonl', 1, /\[trace-invalid\]: Line \d+ of the trace .*the file ends in the middle of it/],
   ['--replay newer.jsonl', 1, /\[trace-newer\]: .* version 99 .*reads only 1\.\nnext: Read it with the version/],
   ['--replay empty.jsonl', 1, /\[trace-invalid\]: The trace is empty/],
-  ['--replay binary.jsonl', 2, /\[option-invalid\]: binary\.jsonl is not text/],
+  ['--replay binary.jsonl', 2, /\[option-invalid\]: binary\.jsonl is not UTF-8 text/],
   ['--replay headless.jsonl', 1, /\[trace-invalid\]: This trace does not record what was run/],
   ['--replay unknown.jsonl', 1, /\[scenario-unknown\]: There is no scenario "gone"\.\nnext: .*--step or --export/],
   ['--replay crowded.jsonl', 2, /"call-machine" runs with 2 to 8 members, not 900/],

@@ -32,19 +32,10 @@ interface Limits {
 export async function readLines(file: string): Promise<string[]> {
   const source = file === '-' ? 'The input' : file
   const lines = await readTextLines(file, fileBytesMax)
-  const wrong = lines.findIndex((line) => line.includes('\0') || Buffer.byteLength(line) > lineBytesMax)
-  if (wrong !== -1)
-    throw usageError(`${source}: line ${wrong + 1} must have at most ${lineBytesMax} bytes, without NUL.`)
+  const wrong = lines.findIndex((line) => Buffer.byteLength(line) > lineBytesMax)
+  if (wrong !== -1) throw usageError(`${source}: line ${wrong + 1} must have at most ${lineBytesMax} bytes.`)
   const items = lines.filter((line) => line.trim() !== '')
   if (items.length === 0) throw usageError(`${source} has no lines.`)
-  const mixed = lines.findIndex((line) => line.includes('\r'))
-  if (mixed !== -1)
-    note(
-      styledError(
-        'yellow',
-        `${source}: line ${mixed + 1} has a carriage return, which stays part of its item. If it should end a line, save the list with one kind of line end.`,
-      ),
-    )
   return items
 }
 

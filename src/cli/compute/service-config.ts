@@ -11,7 +11,7 @@ import { resolveImport } from '../../os/node-arguments.ts'
 import { checkSettings, circleThrough, dependencyCircle } from '../../services/compute/keeper/client.ts'
 import type { Config, MemberSettings, ServiceSettings } from '../../services/compute/keeper/interface.ts'
 import { importSettings } from '../../admin/text-file.ts'
-import { warnOfIgnoredConfig, warnOfIgnoredLines } from '../shell/ignored-settings.ts'
+import { warnOfIgnoredConfig } from '../shell/ignored-settings.ts'
 import { noteWarning } from '../shell/command-warning.ts'
 
 export interface Declaration {
@@ -60,7 +60,6 @@ const joiningVariables = new Set(['CARDUMEN_HOME', 'CARDUMEN_SYSTEM', engineVari
 export function withFilesRead(given: ServiceSettings & MemberSettings, folder: string): ServiceSettings {
   const { envFile, ...settings } = given
   const files = listOfNames('envFile', envFile).map((path) => resolve(folder, path))
-  for (const path of files) warnOfIgnoredLines(path)
   // A copy always joins the system of its daemon, on that host. The engine's URL must not be stored with the service.
   const entries = Object.entries(readEnvFiles(files))
   const variables = Object.fromEntries(entries.filter(([name]) => !joiningVariables.has(name)))

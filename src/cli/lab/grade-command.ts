@@ -29,8 +29,8 @@ interface GradeOptions {
 const whyLengthMax = 4_000
 const atOnceMax = 4
 const unreadable: Words = {
-  en: 'It is not plain text, or is damaged, protected or over 4 MiB.',
-  es: 'No es texto plano, o está dañado o protegido, o supera los 4 MiB.',
+  en: 'It is not plain text in UTF-8, or is damaged, protected or over 4 MiB. Save it as UTF-8.',
+  es: 'No es texto plano en UTF-8, o está dañado o protegido, o supera los 4 MiB. Guárdalo como UTF-8.',
 }
 
 export async function grade(path: string, options: GradeOptions): Promise<number> {

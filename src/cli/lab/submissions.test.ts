@@ -147,7 +147,9 @@ test('a zip is not inflated beyond its limits, whatever it declares', () => {
   assert.deepEqual(found({ 'a.zip': zipOf({ 'b.zip': zipOf({ 'c.zip': zipOf(large) }) }) }).map(rowOf), ['class: ?'])
 })
 
-test('the encodings of Windows give the same text', () => {
-  for (const bytes of [Buffer.from('# número', 'latin1'), Buffer.from('\uFEFF# número', 'utf16le')])
-    assert.equal(found({ 'break-lock.txt': bytes })[0]?.submissions[0]?.text?.(), '# número')
+test('only a submission in UTF-8 has a text', () => {
+  const textOf = (bytes: Buffer): string | undefined => found({ 'break-lock.txt': bytes })[0]?.submissions[0]?.text?.()
+  assert.equal(textOf(Buffer.from('\uFEFF# número')), '# número')
+  for (const bytes of [Buffer.from('# número', 'latin1'), Buffer.from('a = 1', 'utf16le')])
+    assert.equal(textOf(bytes), undefined)
 })

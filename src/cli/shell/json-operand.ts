@@ -29,6 +29,6 @@ export async function jsonOperand(what: string, given: string | undefined, bytes
 function checkEncoding(what: string, operand: string): void {
   if (!operand.includes('\uFFFD')) return
   if (attempt(() => isUtf8(readFileSync('/proc/self/cmdline'))) === false)
-    throw usageError(`${what} is not UTF-8.`, 'Convert it first, for example: iconv -f WINDOWS-1252 -t UTF-8')
+    throw usageError(`${what} is not UTF-8.`, 'Save it as UTF-8, or convert it with iconv.')
   note(`${what} contains the replacement character U+FFFD, so it may not have been UTF-8.`)
 }

@@ -11,7 +11,7 @@ import { projectFolderOf, stateFolderOf, type SystemLocation } from '../../node/
 import { resolveImport } from '../../os/node-arguments.ts'
 import { moduleBytesMax, readBytesSync } from '../../os/text-decoding.ts'
 import type { Config, MemberSettings } from '../../services/compute/keeper/interface.ts'
-import { warnOfIgnoredConfig, warnOfIgnoredLines, warnOfMisnamedConfig } from './ignored-settings.ts'
+import { warnOfIgnoredConfig, warnOfMisnamedConfig } from './ignored-settings.ts'
 import { note } from './terminal.ts'
 
 export interface SettingsOptions extends SystemLocation, MemberSettings {
@@ -30,7 +30,6 @@ export async function memberSettingsOf(options: SettingsOptions): Promise<Member
   const folder = dirname(file ?? '.')
   const envFile = options.envFile ?? namesOf(members, 'envFile')?.map((path) => resolve(folder, path))
   const imports = options.import ?? namesOf(members, 'import')?.map((name) => resolveImport(name, folder))
-  for (const path of listOfNames('envFile', envFile)) warnOfIgnoredLines(path)
   return { ...(envFile && { envFile }), ...(imports && { import: imports }) }
 }
 

@@ -32,7 +32,7 @@ export const demoCommand = defineCommand({
       '--postgres',
       'keep the state in PostgreSQL: on a temporary server, or in a temporary schema of DATABASE_URL',
     ),
-    option('--encoding <name>', 'encoding of files that are neither UTF-8 nor UTF-16, such as windows-1252'),
+    option('--encoding <name>', 'encoding of files that are not UTF-8, such as windows-1252'),
     option('--quick', 'do not measure the speed-up'),
     option(
       '--console',

@@ -5,18 +5,17 @@ import { resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { attempt, messageOf } from '../../base/thrown.ts'
-import { PieceDecoder, readBytesSync } from '../../os/text-decoding.ts'
+import { FileDecoder, readBytesSync } from '../../os/text-decoding.ts'
 import { erasureRefused, withoutUnusedImports, withTypeExportsMarked } from '../course/counted-script.ts'
 import { exerciseOfFile } from '../course/exercises.ts'
 import { cleaned } from '../course/judge-exercise.ts'
 
 export const solutionBytesMax = 4_194_304
 
-/** Undefined if it is not plain text. An older encoding is read as Latin-1, because no grade depends on an accent. */
+/** Undefined if it is not plain text in UTF-8. */
 export function solutionText(bytes: Buffer): string | undefined {
-  const decoder = new PieceDecoder('', solutionBytesMax)
-  const text = attempt(() => decoder.decode(bytes) + decoder.end()) ?? bytes.toString('latin1')
-  return text.includes('\0') || /^(?:\{\\rtf|%PDF)/.test(text) ? undefined : text
+  const text = attempt(() => new FileDecoder('').end(bytes))
+  return text === undefined || /^(?:\{\\rtf|%PDF)/.test(text) ? undefined : text
 }
 
 /** If the file is named after an exercise, Node will load it as the grader reads it, whatever a package.json near it says. */

@@ -46,12 +46,10 @@ test('passwords and certificates survive pasting and editors', async () => {
   await using a = new Machine('a')
   const { certificate } = createAuthority({ name: 'etcd' })
   const file = a.write('pasted', '')
-  const pastings: readonly ((text: string) => string | Buffer)[] = [
+  const pastings: readonly ((text: string) => string)[] = [
     (text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`,
     (text) => `\n${text.replaceAll(/^|$/gm, '  ')}\n\n`,
     (text) => text.replaceAll('\n', ' '),
-    (text) => Buffer.from(`\uFEFF${text}`, 'utf16le'),
-    (text) => Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
   ]
   for (const paste of pastings) {
     writeFileSync(file, paste('dos años\n'))

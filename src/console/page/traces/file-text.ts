@@ -1,32 +1,23 @@
 /** Reads a file that the user has chosen, piece by piece. It never leaves the browser. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { attempt } from '../../../base/thrown.ts'
 
 const pieceBytes = 1 << 20
 
-/** @throws CardumenError `trace-invalid` unless the file is UTF-8 or UTF-16, with or without a byte order mark. */
+/** @throws CardumenError `trace-invalid` unless the file is UTF-8 text. */
 export async function* fileText(file: File, stop: AbortSignal): AsyncGenerator<string> {
-  const encoding = encodingOf(await bytesOf(file, 0, 2))
-  const decoder = new TextDecoder(encoding, { fatal: true })
+  const decoder = new TextDecoder('utf-8', { fatal: true })
   for (let start = 0; start < file.size; start += pieceBytes) {
     const bytes = await bytesOf(file, start, start + pieceBytes)
     stop.throwIfAborted()
-    let text: string
-    try {
-      text = decoder.decode(bytes, { stream: start + pieceBytes < file.size })
-    } catch (cause) {
-      throw new CardumenError('trace-invalid', `${file.name} is not valid ${encoding.toUpperCase()} text.`, {
-        cause,
-        hint: 'If it is compressed, unpack it; if it has another encoding, save it as UTF-8.',
+    const text = attempt(() => decoder.decode(bytes, { stream: start + pieceBytes < file.size }))
+    // UTF-16 without a byte order mark can be valid UTF-8 in which every second character is NUL.
+    if (text === undefined || text.includes('\0'))
+      throw new CardumenError('trace-invalid', `${file.name} is not UTF-8 text. Save it as UTF-8.`, {
+        hint: 'If it is compressed, unpack it.',
       })
-    }
     yield text
   }
-}
-
-/** Without a mark, the zero byte of the first character, "{", tells the order of the bytes. */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le'
-  return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8'
 }
 
 async function bytesOf(file: File, start: number, end: number): Promise<Uint8Array> {

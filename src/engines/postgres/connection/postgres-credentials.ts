@@ -32,10 +32,14 @@ const renewals = new LastGood<Renewal>()
 const withDefaultIdentity = new WeakSet<Config>()
 
 export function readRenewal(path: string): Renewal | undefined {
-  return renewals.of(path, privateTextOf(path), (text) => {
-    const renewal = attempt(() => JSON.parse(text) as Renewal | null)
-    return Array.isArray(renewal?.replaced) ? renewal : undefined
-  })
+  return renewals.of(
+    path,
+    attempt(() => privateTextOf(path)),
+    (text) => {
+      const renewal = attempt(() => JSON.parse(text) as Renewal | null)
+      return Array.isArray(renewal?.replaced) ? renewal : undefined
+    },
+  )
 }
 
 /**
