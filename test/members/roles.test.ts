@@ -49,11 +49,8 @@ it('the member of a console can stay out of the lists, and is still a program', 
 
 it('a program cannot give itself a role', async () => {
   await using sandbox = new Sandbox()
-  await using system = await join({ home: sandbox.home, role: 'daemon', command: 'status' } as never)
-  assert.deepEqual(
-    system.members().map((entry) => [roleOf(entry), entry.tags]),
-    [['program', {}]],
-  )
+  for (const given of [{ role: 'daemon' }, { command: 'status' }])
+    await assert.rejects(join({ home: sandbox.home, ...given }), { code: 'option-invalid' })
 })
 
 it('daemons, mounts and commands have tags by which a program can select them', async () => {
