@@ -62,6 +62,12 @@ const rules: Readonly<Record<string, Rule>> = {
     const odd = file.path.split('/').find((part) => !/^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9]+)*$/.test(part))
     return odd === undefined ? undefined : `"${odd}" is not in kebab case`
   },
+  'no release numbers': (file) => {
+    if (!file.path.startsWith('src/') || file.path === 'src/base/version.ts' || isTest(file.path)) return undefined
+    // A number that is a whole string is a key of `levels`, which a fallback needs.
+    const release = /(?<![\d.])0\.[1-9]\d*\.\d+(?!\.?\d)/.exec(file.text.replaceAll(/'[\d.]+'/g, ''))?.[0]
+    return release && `names the release ${release}: say what is so, such as "Unset in older rows"`
+  },
   'no retired words': (file) => {
     if (!file.path.startsWith('src/') || isTest(file.path)) return undefined
     const words = file.text.replace(/([a-z])([A-Z])/g, '$1 $2').toLowerCase()

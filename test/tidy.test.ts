@@ -34,6 +34,7 @@ describe('the rules themselves', () => {
     ['no retired words', 'src/kernel/old.ts', 'const dialPatienceMs = 1\n'],
     ['no retired words', 'src/services/old.ts', 'export interface HostPlace {}\n'],
     ['no retired words', 'src/kernel/seat.ts', '/** Takes a seat. */\n'],
+    ['no release numbers', 'src/store/diary.ts', '/** Unset before 0.7.0. */\n'],
     ['a comment at the head', 'src/base/bare.ts', 'export const one = 1\n'],
     ['no unfinished work', 'src/base/half.ts', `// ${'TO'}${'DO'}: the other half\n`],
     ['no clock and no randomness in pure layers', 'src/kernel/late.ts', 'const now = Date.now()\n'],
