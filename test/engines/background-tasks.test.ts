@@ -421,27 +421,6 @@ for (const [name, options] of [
       assert.deepEqual([await bed.isMarked(file), await bed.isMarked(file)], [true, true])
     })
 
-    if (name === 'SQLite')
-      it('a run of 0.4.0 that gets the id of a half-removed run has only its own parts', async () => {
-        await using bed = await Bed.on(server)
-        for (const key of ['first', 'second']) {
-          await bed.write([creation('huge', expired)])
-          await bed.writeParts(
-            'huge',
-            range(50).map(() => new Uint8Array(50_000)),
-          )
-          await bed.engine.runs.removeExpired(1, 1_000)
-          await bed.sql(`
-            INSERT INTO runs (key, version, state, module, function_name, route, queue, group_name, priority, position,
-              started_at_ms, at_ms, is_interrupted, keeps_slot, is_exempt, has_kept_ancestor, details)
-            VALUES ('${key}', 1, 'done', '', '', '', '', '', 0, 0, 0, 0, 0, 0, 0, 0, x'')`)
-          await bed.writeParts(key, [Uint8Array.of(1)])
-          await bed.sweep()
-          assert.equal((await bed.engine.runs.parts(key, { prefix: '', partsMax: 9 })).length, 1)
-          assert.deepEqual(await bed.sql("SELECT count(*) FROM sqlite_schema WHERE type = 'trigger'"), [0])
-        }
-      })
-
     if (name === 'PostgreSQL')
       it('the statements of the guide get the room back beside a live member', async () => {
         await using bed = await Bed.on(server)

@@ -42,7 +42,7 @@ class Log implements Disposable {
   }
 
   /** Writes the log as a release does that knows nothing of the table of topics. */
-  putAsEarlierRelease(key: string): WatchBatch {
+  putWithoutTopics(key: string): WatchBatch {
     const { database } = this.connection
     const value = Uint8Array.of(1)
     database.exec('BEGIN; UPDATE counters SET revision = revision + 1, sequence = sequence + 1')
@@ -129,14 +129,14 @@ describe('a process', () => {
     assert.deepEqual((await taken).flat(), keys)
   })
 
-  it('gets the changes of an earlier release that shares the file, before and after its own', async () => {
+  it('gets the changes that the table of topics does not describe, before and after those that it does', async () => {
     using folder = temporaryFolder()
     using log = new Log(folder.path)
     const watch = log.watch('a/b/')
     for (const others of [[], ['c/d/1'], ['c/d/2'], []]) {
       const next = watch.take(1)
       await nextTurn()
-      const batch = log.putAsEarlierRelease('a/b/c')
+      const batch = log.putWithoutTopics('a/b/c')
       if (others.length > 0) log.put(others)
       log.watches.onRing()
       assert.deepEqual(await next, [batch])
@@ -212,7 +212,7 @@ describe('watches that wait together', () => {
         if (step === 'ring') log.watches.onRing()
         else if (step === 'turn') await nextTurn()
         else if (typeof step === 'number') consumers[step]?.asked.push(consumers[step].watch.next())
-        else if ('old' in step) written.push(log.putAsEarlierRelease(step.old))
+        else if ('old' in step) written.push(log.putWithoutTopics(step.old))
         else written.push(log.put(step.keys, step.size))
       }
       log.watches.onRing()
