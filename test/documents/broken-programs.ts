@@ -27,6 +27,6 @@ export function upgradeStepsOf(changelog: string): string {
   const [, newest = ''] = changelog.split(/^## /m)
   return newest
     .split(/^### /m)
-    .filter((section) => /^(?:Upgrade steps|.* may need an edit)\n/.test(section))
+    .filter((section) => /^(?:Upgrade steps|Breaks|Removed names)\n/.test(section))
     .join('')
 }

@@ -18,7 +18,7 @@ export interface Middleware<Carried = unknown> {
    * That resolves to an `ExecutionState`, and rejects if the attempt has failed. A `NonRetryableError` or `RetryAfterError` of
    * this method then replaces the failure. The attempt also fails if this method throws, or ends without the call.
    */
-  // oxlint-disable-next-line typescript/no-explicit-any -- released programs both take and pass `next` as `() => Promise<void>`
+  // oxlint-disable-next-line typescript/no-explicit-any -- programs both take and pass `next` as `() => Promise<void>`
   execution?(run: WorkRun<Carried>, next: () => Promise<any>): unknown
   /** Wraps each attempt of a body or an undo. That attempt fails if this method throws, or ends without calling `next`. */
   step?(step: WrappedStep<Carried>, next: () => Promise<unknown>): unknown
