@@ -26,6 +26,7 @@ import { editedAlgorithm } from './playground/edited-algorithm.ts'
 import { withTypesErased } from './playground/erasable-syntax.ts'
 import { PlayedRun } from './playground/played-run.ts'
 import { search } from './playground/search.ts'
+import { inSpanish } from './playground/spanish.ts'
 import { serve } from './serve.ts'
 
 const bytesMax = 150_000
@@ -253,6 +254,14 @@ test('the browser refuses the same TypeScript as the command, at the same line',
       assert.throws(() => strip(`let z\n${code}`), { message: /^Node cannot run this/, loc: { line: 2 } }, code)
     for (const code of [...accepted, ...sources]) assert.doesNotThrow(() => strip(code), code.slice(0, 200))
   }
+})
+
+test('an edited algorithm with an enum is refused with its line, also in Spanish', () => {
+  const algorithm = algorithms[0] ?? assert.fail()
+  assert.throws(
+    () => editedAlgorithm({ algorithm, imports: {} }, '\nenum Kind { one }'),
+    ({ message }: Error) => /en la línea 2: Node no puede ejecutar este TypeScript/.test(inSpanish(message)),
+  )
 })
 
 test('members that only an early timer could release count as stuck', () => {

@@ -1,5 +1,7 @@
 /** Runs a student's version of an algorithm's file. In a browser, only the Worker of the sandbox may call this. */
-import { headlineOf, isError } from '../../src/base/thrown.ts'
+import { headlineOf, isError, messageOf } from '../../src/base/thrown.ts'
+import { erasureRefused } from '../../src/lab/course/counted-script.ts'
+import { notLoaded } from '../../src/lab/course/student-module.ts'
 import type { AnyAlgorithm } from '../../src/lab/protocol/algorithm.ts'
 import { checkAlgorithm } from '../../src/lab/protocol/check-algorithm.ts'
 import { withTypesErased } from './erasable-syntax.ts'
@@ -31,7 +33,7 @@ export function editedAlgorithm({ algorithm, imports }: Original, code: string):
 }
 
 function exportsOf(code: string, imports: Original['imports']): Exports {
-  const script = withTypesErased(code, { transforms: ['typescript', 'imports'], disableESTransforms: true })
+  const script = scriptOf(code)
   const exports: Exports = {}
   const load = (name: string): object | undefined => {
     if (Object.hasOwn(imports, name)) return imports[name]
@@ -45,6 +47,15 @@ function exportsOf(code: string, imports: Original['imports']): Exports {
   ) => void
   withLines(run)(exports, load)
   return exports
+}
+
+function scriptOf(code: string): string {
+  try {
+    return withTypesErased(code, { transforms: ['typescript', 'imports'], disableESTransforms: true })
+  } catch (error) {
+    // Sucrase's own errors have their line in their message.
+    throw messageOf(error) === erasureRefused ? notLoaded(error) : error
+  }
 }
 
 /** Adds the student's line to what a function throws. */

@@ -157,7 +157,7 @@ function lineOf(thrown: unknown): number | string | undefined {
   return loc?.line ?? new RegExp(`(?:^|${scriptName}):(\\d+)`).exec(stack)?.[1]
 }
 
-function notLoaded(thrown: unknown): Error {
+export function notLoaded(thrown: unknown): Error {
   const line = lineOf(thrown)
   const why = headlineOf(asError(thrown)).replace(/^Error: | \(\d+:\d+\)$/g, '')
   return new Error(`The file cannot be loaded${line === undefined ? '' : `, at line ${line}`}: ${why}`)
