@@ -17,7 +17,7 @@ test('an approved refund is made once, wherever the server crashes', async () =>
   const refunds = new Set<string>()
   const { expected } = await checkCrashes(agent.answer, ['chat', question.id, [question]], {
     // The SDK makes ids and measures times for its telemetry. No step depends on them.
-    trustedPackages: ['@ai-sdk/core', '@ai-sdk/provider-utils-core'],
+    trustedPackages: ['ai', '@ai-sdk/core', '@ai-sdk/provider-utils-core'],
     steps: {
       save: () => {},
       'refund *': ({ key }) => {
