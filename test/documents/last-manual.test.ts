@@ -15,7 +15,7 @@ import { extractSources, previousCommit } from '../support/releases.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { assertAsListed, brokenPrograms, upgradeStepsOf } from './broken-programs.ts'
 import { tableProgramOf } from './readme-table.ts'
-import { assertRuns, compile } from './snippet-execution.ts'
+import { assertRuns, compile, updateDeclarations } from './snippet-execution.ts'
 import { type Snippet, snippetsOf } from './snippet-extraction.ts'
 
 const folder = join(root, 'build', 'last-manual')
@@ -35,6 +35,7 @@ describe("the programs in the last release's manual", furtherVariant, () => {
     complaint.startsWith(`${relative(root, join(folder, program.path))}(`)
 
   before(async () => {
+    await updateDeclarations()
     // The further lines of a complaint are indented.
     complaints = (await compile(folder, programs)).match(/^\S.*(?:\n .*)*/gm) ?? []
   })

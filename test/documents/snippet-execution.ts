@@ -9,6 +9,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts'
 import { type Snippet, writeSnippets } from './snippet-extraction.ts'
 
 const timeoutMs = 240_000
+const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
 
 /** Runs a program that `compile` has written to the folder. It must succeed, and print what its document says. */
 export async function assertRuns(folder: string, snippet: Snippet): Promise<void> {
@@ -24,13 +25,16 @@ export async function assertRuns(folder: string, snippet: Snippet): Promise<void
   }
 }
 
+/** Programs are compiled against the declarations in build/, which may be older than the sources. */
+export async function updateDeclarations(): Promise<void> {
+  const { code, output } = await execute([compiler, '-b', 'src'], {})
+  assert.equal(code, 0, output)
+}
+
 /** Writes the programs to the folder, and resolves to what the compiler has to say. */
 export async function compile(target: string, all: readonly Snippet[]): Promise<string> {
   writeSnippets(target, root, all)
-  const { output } = await execute(
-    [join(root, 'node_modules', 'typescript', 'bin', 'tsc'), '-p', target, '--pretty', 'false'],
-    {},
-  )
+  const { output } = await execute([compiler, '-p', target, '--pretty', 'false'], {})
   return output
 }
 
