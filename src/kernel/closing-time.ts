@@ -83,9 +83,12 @@ export class ClosingTime {
  * object counts as no options.
  * @throws CardumenError `option-invalid`.
  */
-export function checkCloseOptions(options: CloseOptions | null | undefined): number | undefined {
+export function checkCloseOptions(
+  options: CloseOptions | null | undefined,
+  otherNames: readonly string[] = [],
+): number | undefined {
   if (typeof options !== 'object' || options === null) return undefined
-  checkOptionNames('close', options, ['timeoutMs'])
+  checkOptionNames('close', options, ['timeoutMs', ...otherNames])
   checkOptionalNumber('timeoutMs', options.timeoutMs)
   return options.timeoutMs
 }

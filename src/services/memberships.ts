@@ -109,17 +109,21 @@ export class Memberships {
    * Starts a server now, and on each later member until the result is closed. Only the first start can throw: later ones
    * are retried, since another member may have taken its place for a while.
    * @param again - resolves to undefined if the server is not to be started any more.
+   * @param closeOptionNames - the options that the server's `close` takes beside `timeoutMs`.
    */
   keep<Server extends Closable>(
     subject: string,
     start: (wiring: Wiring) => Promise<Server>,
     again: (wiring: Wiring, former: Server) => Promise<Server | undefined> = start,
+    closeOptionNames: readonly string[] = [],
   ): Promise<Server> {
     return this.gate.call(undefined, () => {
       const wiring = this.#current
       wiring.member.reach.beginServing()
       const starting = start(wiring)
-      return this.mayRejoin ? starting.then((first) => this.#kept(subject, wiring, first, again)) : starting
+      return this.mayRejoin
+        ? starting.then((first) => this.#kept(subject, wiring, first, again, closeOptionNames))
+        : starting
     })
   }
 
@@ -195,6 +199,7 @@ export class Memberships {
     startedOn: Wiring,
     first: Server,
     again: (wiring: Wiring, former: Server) => Promise<Server | undefined>,
+    closeOptionNames: readonly string[],
   ): Server {
     const closed = signalSource()
     let server = first
@@ -220,7 +225,7 @@ export class Memberships {
     const stopListening = this.rejoined.add(onRejoined)
     if (startedOn !== this.#current) onRejoined()
     const close = async (options?: CloseOptions): Promise<void> => {
-      checkCloseOptions(options)
+      checkCloseOptions(options, closeOptionNames)
       stopListening()
       closed.abort()
       if (resuming !== undefined) await resuming

@@ -1016,7 +1016,7 @@ function forwardingClient(service: Service, gate: MemberGate, current: () => Cal
       const isStream = service.operations[operation]?.stream === true
       const call: Calls[string] = (input, options) => {
         try {
-          if (isChecked && options !== undefined) checkOptionNames(subject, options, callOptionNames)
+          if (isChecked) checkOptionNames(subject, options ?? {}, callOptionNames)
         } catch (error) {
           if (isStream) throw error
           return Promise.reject(error)

@@ -31,7 +31,7 @@ export interface RequestOptions {
 }
 
 export function checkRequestOptions(subject: string, options: RequestOptions | undefined): void {
-  if (options !== undefined) checkOptionNames(subject, options, ['signal', 'timeoutMs'])
+  checkOptionNames(subject, options ?? {}, ['signal', 'timeoutMs'])
 }
 
 export interface Request extends RequestOptions {

@@ -1,10 +1,9 @@
 /** Shows a folder of this host at a path of the directory, read-only. */
 import { opendir, realpath } from 'node:fs/promises'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
-import { checkOptionNames, checkOptionalNumber } from '../../base/option-checks.ts'
 import { messageOf } from '../../base/thrown.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import type { CloseOptions } from '../../kernel/closing-time.ts'
+import { checkCloseOptions, type CloseOptions } from '../../kernel/closing-time.ts'
 import { namesToRow } from '../../services/naming/directory/client.ts'
 import type { System } from '../../services/system.ts'
 
@@ -25,12 +24,15 @@ export interface ExportedFolder extends AsyncDisposable {
   close(options?: CloseExportOptions): Promise<void>
 }
 
+const closeOptionNames = ['keepName']
+
 /**
  * Serves `folder` at `path` until the result is closed. Creates missing directories.
  * @throws CardumenError `option-invalid` if the folder cannot be read; `name-invalid`, `name-exists`, `port-taken`.
  */
 export async function exportFolder(system: System, folder: string, path: string): Promise<ExportedFolder> {
-  return await system.memberships.keep(`the export of ${path}`, () => exportOnMember(system, folder, path))
+  const start = (): Promise<ExportedFolder> => exportOnMember(system, folder, path)
+  return await system.memberships.keep(`the export of ${path}`, start, start, closeOptionNames)
 }
 
 async function exportOnMember(system: System, folder: string, path: string): Promise<ExportedFolder> {
@@ -67,8 +69,7 @@ async function exportOnMember(system: System, folder: string, path: string): Pro
   }
   let closing: Promise<void> | undefined
   const close = async (options?: CloseExportOptions): Promise<void> => {
-    if (typeof options === 'object' && options !== null) checkOptionNames('close', options, ['keepName', 'timeoutMs'])
-    checkOptionalNumber('timeoutMs', options?.timeoutMs)
+    checkCloseOptions(options, closeOptionNames)
     await (closing ??= end(options))
   }
   return { capability, close, [Symbol.asyncDispose]: () => close() }
