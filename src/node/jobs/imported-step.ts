@@ -107,7 +107,7 @@ function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promi
   const problem =
     current === undefined
       ? 'outside of a durable run: call the function with start, as in module.function.start(…)'
-      : `inside the body of step "${current.toString()}": steps cannot be nested, so move it out`
+      : `inside the body of step "${current.name}": steps cannot be nested, so move it out`
   return Promise.reject(new CardumenError('not-durable', `The step "${textOf(name)}" was reached ${problem}.`))
 }
 
