@@ -1,5 +1,4 @@
 /** An operator finds, retries and waives owed undos, on the command line and in the console. */
-// oxlint-disable typescript/no-misused-promises -- a finally callback may return a promise, which is awaited
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'

@@ -1,5 +1,4 @@
 /** A run that is being cancelled absorbs nothing, and attempts and retries reach children. */
-// oxlint-disable typescript/no-misused-promises -- a finally callback may return a promise, which is awaited
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { defineWork, step, type Work } from 'cardumen'

@@ -1,7 +1,9 @@
 /** What forks share is taken over after a restore of 0.4.0 has left it behind, whatever has happened to the runs since. */
 import assert from 'node:assert/strict'
+import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
+import { stateFiles } from '../../src/engines/sqlite/state-files.ts'
 import { openEngine } from '../../src/node/joining/open-engine.ts'
 import { step } from '../../src/node/jobs/imported-step.ts'
 import { parseRowName, rowNameOf } from '../../src/platform/run-store.ts'
@@ -81,16 +83,21 @@ describe('a shared charge is refunded at most once, by the last run, after', () 
     })
 })
 
-it('opening a system moves the stranded rows of its runs, even damaged ones, and drops the others', async () => {
+it('the conversion of a system moves the stranded rows of its runs, even damaged ones, and drops the others', async () => {
   using folder = temporaryFolder()
-  const open = () => openEngine(folder.path, undefined, { engine: '' })
+  const open = () => openEngine(folder.path, undefined, { engine: '', warn: () => undefined })
   const value = Uint8Array.of(0xc1)
   const keys = ['job', ...Array.from({ length: 40 }, (_, index) => `gone-${index}`)]
-  await using before = await open()
+  const before = await open()
   await before.transact({
     then: keys.map((key) => ({ kind: 'put', key: `durable/shared/"${key}"/steps`, value })),
     runs: [{ key: 'job', ifVersion: 0, put: readyJob }],
   })
+  await before.close()
+  {
+    using state = new DatabaseSync(stateFiles(folder.path).database)
+    state.exec('PRAGMA user_version = 2')
+  }
   await using engine = await open()
   assert.deepEqual((await engine.list('durable/')).entries, [])
   assert.partialDeepStrictEqual(await engine.runs.allParts(undefined, 9), [{ key: 'job', name: 'shared/steps', value }])

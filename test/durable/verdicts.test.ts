@@ -1,5 +1,4 @@
 /** What the judge's objections mean for retries and forks of whole runs. */
-// oxlint-disable typescript/no-misused-promises -- a finally callback may return a promise, which is awaited
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { describe, it } from 'node:test'

@@ -42,7 +42,7 @@ test('a member counts each run once, whether it is in a segment, has attempts, o
         ])
         await Promise.allSettled(runs.map((run) => run.result()))
         await world.sleep(1_000)
-        const { functions = [], queues } = system.internals.measure()
+        const { functions, queues } = system.internals.measure()
         const counts = Object.fromEntries(functions.map((each) => [each.name, each]))
         assert.partialDeepStrictEqual(counts, {
           nothing: { done: 50, failed: 0 },

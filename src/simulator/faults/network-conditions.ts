@@ -30,8 +30,11 @@ export const usualNetwork: NetworkOptions = {
   bytesPerMs: 100_000,
 }
 
-/** Checks the network of whole members. @throws CardumenError `option-invalid`. */
-export function checkedNetwork(given: Partial<NetworkOptions> = {}): NetworkOptions {
+/**
+ * @param hasStreams - true for whole members, and false for the machines of a protocol.
+ * @throws CardumenError `option-invalid`.
+ */
+export function checkedNetwork(given: Partial<NetworkOptions> = {}, hasStreams = true): NetworkOptions {
   checkOptionNames('network', given, ['delay', 'bytesPerMs', 'hopMs', 'topology', 'multicast'])
   const network = { ...usualNetwork, ...given }
   if (!isDistribution(network.delay))
@@ -44,7 +47,7 @@ export function checkedNetwork(given: Partial<NetworkOptions> = {}): NetworkOpti
       'option-invalid',
       `network.bytesPerMs is ${literalOf(network.bytesPerMs)}, but must be above 0.`,
     )
-  checkHops(network, true)
+  checkHops(network, hasStreams)
   return network
 }
 

@@ -122,7 +122,7 @@ export class MachineWorld<State, Message, Timer, Call, Outcome, Persisted = neve
     this.#options = options
     this.random = randomStream(seed, 'programs')
     this.#agenda = new Agenda(options.order === 'caused' ? firstInOrder : randomStream(seed, 'ties'))
-    this.#network = new NetworkConditions(checkedNetwork(options.network), names)
+    this.#network = new NetworkConditions(checkedNetwork(options.network, false), names)
     this.#counts = {
       events: 0,
       sent: 0,

@@ -1,5 +1,4 @@
 /** A success stays a success, and a stop stays a stop: see docs/guides/durable/cancel.md. */
-// oxlint-disable typescript/no-misused-promises -- a finally callback may return a promise, which is awaited
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'

@@ -56,7 +56,6 @@ describe('a branch that loses', () => {
     const buy = () =>
       pause(200)
         .then(() => note('charge'))
-        // oxlint-disable-next-line typescript/no-misused-promises -- a promise does wait for this callback
         .finally(() => note('release'))
     await testRun(() => step.race('order', { buy, other: () => note('win') }).then(late)).result()
     assert.deepEqual(log, ['win', 'release'])

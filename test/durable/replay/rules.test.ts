@@ -1,5 +1,4 @@
 /** The rules on undoing, further attempts and rejections: see docs/guides/durable/undo.md and retry.md. */
-// oxlint-disable typescript/no-misused-promises -- a finally callback may return a promise, which is awaited
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import { z } from 'zod'

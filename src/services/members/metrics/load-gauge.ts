@@ -98,7 +98,7 @@ function callsOf({ before, after }: Growth, { concurrency }: ServingCopy): Flow 
   return { arrived: calls, served: calls, busyMs: Math.max(after.cpuMs - before.cpuMs, tookMs / concurrency), tookMs }
 }
 
-function endedOf({ functions = [] }: Values, state: 'done' | 'failed'): number {
+function endedOf({ functions }: Values, state: 'done' | 'failed'): number {
   return sumOf(functions, (counts) => counts[state])
 }
 

@@ -97,7 +97,6 @@ it("a handler's cause is what a catch gets, in every execution and under testRun
   })
   const property = fc.property(drawn, async ({ kind, isInStep, isTested }) => {
     const fail = (): never => {
-      // oxlint-disable-next-line only-throw-error -- any value may be thrown
       throw thrownValues[kind]()
     }
     const causes: unknown[] = []
