@@ -6,7 +6,6 @@ import { allRights, rights } from '../../kernel/capabilities/rights.ts'
 import { Standard } from '../../kernel/standard/standard-service.ts'
 import type { VirtualKernel } from '../../scenarios/mount/virtual-kernel.ts'
 import type { World } from '../../simulator/members/world.ts'
-import { Leases } from '../naming/directory/name-leases.ts'
 import { errnoOf } from './errno.ts'
 import { caller, playTwoMounts, write } from './fixtures/two-mounts.ts'
 
@@ -135,24 +134,3 @@ it('a folder is not listed once its capability has expired, or its branch is rev
     await world.sleep(5_000)
     await assert.rejects(a.list('/brief'), { code: 'capability-expired' })
   }))
-
-it('beside a server that recalls only names, listings and times are asked for', (context) => {
-  const renew = Reflect.get(Leases.prototype, 'renew')
-  context.mock.method(Leases.prototype, 'recallDirectory', () => Promise.resolve())
-  context.mock.method(Leases.prototype, 'renew', async function (this: Leases, holder: string, id?: number) {
-    return { ...(await renew.call(this, holder, id)), directories: undefined }
-  })
-  return playTwoMounts(async ({ world, system, a, b }) => {
-    const { capability } = await system.files
-      .put('/top/file', '', { parents: true })
-      .then(() => system.files.stat('/top'))
-    await treeOf(a, '/top')
-    await b.change(caller, '/top', { modifiedMs: 5 })
-    await world.sleep(1_000)
-    assert.equal((await a.stat('/top')).modifiedMs, 5)
-    await system.open(Standard, capability).revoke({})
-    await assert.rejects(a.list('/top'), { code: 'capability-revoked' })
-    await world.sleep(lateMs)
-    await assert.rejects(a.stat('/top/file'), { code: 'capability-revoked' })
-  })
-})

@@ -62,8 +62,8 @@ for (const [what, bytes, reason] of strangers) {
 const hellos: readonly (readonly [string, Partial<Hello>, RegExp])[] = [
   [
     'another protocol version',
-    { versions: { oldest: 2, newest: 2 } },
-    /^handshake-refused: protocol version 2, but this member speaks 1/,
+    { versions: { oldest: 9, newest: 9 } },
+    /^handshake-refused: protocol version 9, but this member speaks 2/,
   ],
   ['another system', { systemId: 'elsewhere' }, /^handshake-refused: a member of another system/],
   ['an earlier life of the member', { to: 'ana#0' as Address }, /^handshake-refused: looking for "ana#0"/],
