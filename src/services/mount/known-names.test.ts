@@ -6,6 +6,7 @@ import { allRights, rights } from '../../kernel/capabilities/rights.ts'
 import { Standard } from '../../kernel/standard/standard-service.ts'
 import type { VirtualKernel } from '../../scenarios/mount/virtual-kernel.ts'
 import type { World } from '../../simulator/members/world.ts'
+import { Leases } from '../naming/directory/name-leases.ts'
 import { errnoOf } from './errno.ts'
 import { caller, playTwoMounts, write } from './fixtures/two-mounts.ts'
 
