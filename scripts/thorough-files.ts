@@ -99,7 +99,7 @@ const namesByFolder: Readonly<Record<string, readonly string[]>> = {
   'test/members/telemetry': ['short-programs'],
   'test/naming/directory': ['killed', 'watches'],
   'test/naming/resources': ['daemons', 'environment', 'standard-operations', 'unprotected'],
-  'test/options': ['numbers'],
+  'test/options': ['wrong-options'],
   'test/package': ['agent-providers', 'agent-template', 'apps', 'day-at-home', 'packed-tarball', 'production-builds'],
   'test/problems': ['on-call'],
   'test/simulator': ['bad-commands', 'bad-input', 'real-world'],
