@@ -166,7 +166,7 @@ describe('a system with a daemon', () => {
     const pid = daemonPid()
     await cardumen('kill', daemon, '--member')
     await until('the daemon has ended', () => !isAlive(pid))
-    assert.match(fs.readFileSync(joinPath(home, `logs/${daemon}.log`), 'utf8'), /leaving: SIGTERM/)
+    assert.match(fs.readFileSync(joinPath(home, `main/logs/${daemon}.log`), 'utf8'), /leaving: SIGTERM/)
     await up()
   })
 
@@ -185,7 +185,7 @@ describe('the record of a daemon that has crashed', () => {
   it('does not make down end the process that now has its number', async () => {
     const { cardumen } = commandsIn('crashed')
     await cardumen('up', '--members', '1', '--threads', '1')
-    const folder = joinPath('crashed', 'daemons')
+    const folder = joinPath('crashed', 'main', 'daemons')
     const file = fs.readdirSync(folder).find((name) => name.endsWith('.json')) ?? ''
     const record = fs.readFileSync(joinPath(folder, file), 'utf8')
     const { pid } = JSON.parse(record) as { pid: number }
