@@ -12,6 +12,7 @@ describe('a misspelt option', () => {
     ['singal', 'signal'],
     ['abortSignal', 'signal'],
     ['nmae', 'name'],
+    ['no', 'on'],
     ['nameRight', 'nameRights'],
     ['leaseTtl', 'leaseTtlMs'],
     ['concurrency', undefined],

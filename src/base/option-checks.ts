@@ -91,7 +91,10 @@ export function warn(code: string, text: string): void {
   if (typeof process !== 'undefined') process.emitWarning?.(safeLine(text), { type: 'CardumenWarning', code })
 }
 
-/** A name is near if it differs in at most a third of its letters, or if one contains the other, as `timeoutMs` does `timeout`. */
+/**
+ * A name is near if it differs in at most a third of its letters, or only in their order, or if one contains the other, as
+ * `timeoutMs` does `timeout`.
+ */
 export function guessFor(given: string, names: readonly string[]): string | undefined {
   const typed = given.slice(0, shownCharactersMax).toLowerCase()
   const near = names
@@ -99,10 +102,15 @@ export function guessFor(given: string, names: readonly string[]): string | unde
     .filter(
       ({ lower, distance }) =>
         distance <= Math.ceil(lower.length / 3) ||
+        lettersOf(lower) === lettersOf(typed) ||
         (Math.min(lower.length, typed.length) > 2 && (lower.includes(typed) || typed.includes(lower))),
     )
   const [nearest] = near.toSorted((left, right) => left.distance - right.distance)
   return nearest && `Did you mean "${nearest.name}"?`
+}
+
+function lettersOf(name: string): string {
+  return name.split('').sort().join('')
 }
 
 /** Levenshtein's distance. */
