@@ -1,8 +1,10 @@
 /** Programs and commands use the system that was meant, or say that they may not. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { it } from 'node:test'
+import { promisify } from 'node:util'
 import { join } from '../../src/node/join.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
@@ -18,6 +20,17 @@ it('a process that may not create a system joins only one that exists', async ()
   box.use(await join({ home: box.home, engine: 'sqlite' }))
   box.use(await join({ home: box.home, create: false }))
 })
+
+for (const encoding of ['utf8', 'utf16le'] as const)
+  it(`no other system is chosen if Node misreads an environment file in ${encoding} with a byte order mark`, async () => {
+    await using box = new Sandbox()
+    const file = resolve(box.folder, 'marked.env')
+    writeFileSync(file, '\uFEFFCARDUMEN_ENGINE=postgres://app@127.0.0.1/shop\n', encoding)
+    const module = new URL('../../src/node/local/state-folder.ts', import.meta.url).href
+    const program = `(await import(${JSON.stringify(module)})).stateFolderOf({})`
+    const choosing = promisify(execFile)(process.execPath, [`--env-file=${file}`, '--input-type=module', '-e', program])
+    await assert.rejects(choosing, { stderr: /misread an environment file/ })
+  })
 
 it('in production, SQLite gets one warning unless it was chosen', async (context) => {
   await using box = new Sandbox()

@@ -105,6 +105,7 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
             await old.kill()
             assert.match(await deployment.command(root, 'doctor'), /warn +engine: [^]*earlier\s+release/)
             await deployment.command(root, 'down')
+            if (engine === 'SQLite') await assert.rejects(deployment.command(root, 'status'), /up --as-before/)
             deployment.renameSteps()
             await assert.rejects(deployment.command(root, 'work', 'check'), { stdout: /1 would stop/ })
             assert.match(await deployment.command(folderOf(version), 'work', 'runs'), /parked/)

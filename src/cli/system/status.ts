@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { membersOf, olderMembersOf } from '../../admin/shown-members.ts'
-import { recoverWith } from '../../base/cardumen-error.ts'
+import { recoverWith, restated } from '../../base/cardumen-error.ts'
 import { cardumenVersion } from '../../base/version.ts'
 import type { HostReport } from '../../node/hosts/host-rows.ts'
 import { isHostFolder, postgresAddressOf, stateFolderOf } from '../../node/local/state-folder.ts'
@@ -137,7 +137,10 @@ export const statusCommand = defineCommand({
     const isAlone = status.members.length === 0 && (system === undefined ? isEarlier : membersOf(system).length === 0)
     if (isAlone && status.hosts === undefined && !hasFailed) {
       for (const line of options.json === true ? [] : problemLines(status.problems)) note(line)
-      throw system === undefined ? absent(status.stateFolder) : withoutMembers(system)
+      if (system !== undefined) throw withoutMembers(system)
+      throw restated(absent(status.stateFolder), {
+        hint: 'Take a backup. Then start your programs, and the daemons with "cardumen up --as-before".',
+      })
     }
     print(options.json === true ? JSON.stringify(status) : textOf(status))
     return hasFailed ? exitCode.failed : exitCode.ok

@@ -101,7 +101,24 @@ export function variablesFor(stateFolder: string, address?: string): Record<stri
   return { CARDUMEN_HOME: home, CARDUMEN_SYSTEM: system, ...(hasEngine && { [engineVariable]: engine }) }
 }
 
+/**
+ * Node's own `--env-file` puts a byte order mark into the name of the first variable, and reads no variable of a file in
+ * UTF-16. The process would then use another system than its file names.
+ */
+function refuseMisreadVariables(): void {
+  if (!Object.keys(process.env).some((name) => /^(?:\uFEFFCARDUMEN_|\uFFFD{2})/.test(name))) return
+  throw new CardumenError(
+    'option-invalid',
+    'Node has misread an environment file that begins with a byte order mark.',
+    {
+      hint: 'Save the file that --env-file names as UTF-8 without a byte order mark.',
+    },
+  )
+}
+
+/** @throws CardumenError `option-invalid` */
 export function stateFolderOf(options: SystemLocation): string {
+  refuseMisreadVariables()
   const url = postgresAddressOf(options)
   if (url !== undefined) return postgresFolderOf(options, url)
   const { own, shared } = candidatesOf(options)
