@@ -133,6 +133,7 @@ export const lintPlants: readonly Plant[] = [
   banned('fetch', "export const planted = fetch('http://localhost')"),
   banned('console', "console.log('text')\n\nexport const planted = 1"),
   banned('globalThis', 'export const planted = globalThis'),
+  banned('Temporal.Now', 'export const planted = Temporal.Now.instant()', 'no-restricted-properties'),
   banned('Math.random', 'export const planted = Math.random()', 'no-restricted-properties'),
   banned(
     'Atomics.waitAsync',

@@ -347,6 +347,7 @@ export type { ArgsFor, OptionsFor } from './services/durable/schedules/interface
 export type { Exclusion, QueueTarget } from './services/durable/run-types.ts'
 export type { PurgeReport, UndeletedFile } from './services/files/interface.ts'
 export type { CopyMasksOptions, DeletedFile, Pieces, UndeleteOptions } from './services/files/interface.ts'
+export type { Duration, PointInTime } from './base/temporal.ts'
 export type { RequestOptions } from './store/engine-request.ts'
 export type { MarkOf, UnstorableFunction } from './services/durable/work/interface.ts'
 export type {

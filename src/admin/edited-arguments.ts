@@ -9,6 +9,7 @@ import { bigintOf } from '../base/exact-json.ts'
 import { hiddenMark } from '../base/hidden-fields.ts'
 import { redacted } from '../base/safe-text.ts'
 import { attempt } from '../base/thrown.ts'
+import { parseTemporal, temporalTypeOf } from '../base/temporal.ts'
 import { plain } from '../node/local/plain-value.ts'
 import { hiddenFields } from './hiding.ts'
 
@@ -72,6 +73,9 @@ function converted(edited: unknown, stored: bigint | object, path: string): unkn
   if (typeof stored === 'bigint' && /^-?\d+$/.test(text)) return bigintOf(text)
   if (stored instanceof Date && isInstant(text)) return new Date(text)
   if (stored instanceof URL && URL.canParse(text)) return new URL(text)
+  const temporalType = typeof stored === 'object' ? temporalTypeOf(stored) : undefined
+  const temporal = temporalType && parseTemporal(temporalType, text)
+  if (temporal !== undefined) return temporal
   if (stored instanceof Uint8Array) {
     const bytes = Buffer.from(text, 'base64')
     if (bytes.toString('base64') === edited) return Buffer.isBuffer(stored) ? bytes : new Uint8Array(bytes)

@@ -1,8 +1,20 @@
 /** JSON Schema, as far as this folder reads it, and the keyword that marks a form which stands for another type. */
+import type { TemporalType } from '../base/temporal.ts'
 
 export const typeKeyword = 'x-cardumen-type'
 export type MarkedType =
-  'bytes' | 'buffer' | 'url' | 'regexp' | 'bigint' | 'date' | 'map' | 'set' | 'capability' | 'number' | 'undefined'
+  | 'bytes'
+  | 'buffer'
+  | 'url'
+  | 'regexp'
+  | 'bigint'
+  | 'date'
+  | 'map'
+  | 'set'
+  | 'capability'
+  | 'number'
+  | 'undefined'
+  | TemporalType
 
 /** The keywords that this folder reads. A subschema may also be a boolean, which has none of them. */
 export interface JsonSchema {

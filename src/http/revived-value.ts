@@ -6,14 +6,22 @@
 import { attempt } from '../base/thrown.ts'
 import { depthMax } from '../base/codec/sendable.ts'
 import { bigintOf } from '../base/exact-json.ts'
+import { parseTemporal, type TemporalType, temporalTypes } from '../base/temporal.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { isRecord, type JsonSchema, type MarkedType, typeKeyword } from './json-schema.ts'
 import type { JsonSchemas } from './json-schemas.ts'
 
 const instant = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i
 
-/** Each returns undefined for a value that does not have its form. */
-const revivers: Readonly<Record<Exclude<MarkedType, 'undefined'>, (value: unknown) => unknown>> = {
+/** Returns undefined for a value that does not have its form. */
+type Reviver = (value: unknown) => unknown
+
+const temporalRevivers = Object.fromEntries(
+  temporalTypes.map((type): [TemporalType, Reviver] => [type, (value) => parseTemporal(type, value)]),
+) as Record<TemporalType, Reviver>
+
+const revivers: Readonly<Record<Exclude<MarkedType, 'undefined'>, Reviver>> = {
+  ...temporalRevivers,
   bytes(value) {
     if (typeof value !== 'string') return undefined
     // Node skips the characters that it does not know.

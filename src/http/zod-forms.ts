@@ -6,6 +6,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { plain } from '../node/local/plain-value.ts'
 import { type JsonSchema, orNull, type Side, typeKeyword } from './json-schema.ts'
+import { temporalTypes } from '../base/temporal.ts'
 
 /** What zod documents for authors of libraries. Each type has only some of the fields of `def`. */
 export interface ZodSchema extends StandardSchemaV1 {
@@ -54,6 +55,8 @@ function formOf(schema: ZodSchema, json: JsonSchema, side: Side, part: Part): ob
   if (instanceOf === RegExp) return { [typeKeyword]: 'regexp', type: 'string', pattern: '^/.+/[a-z]*$' }
   if (instanceOf === Buffer) return { [typeKeyword]: 'buffer', type: 'string', contentEncoding: 'base64' }
   if (instanceOf === Uint8Array) return { [typeKeyword]: 'bytes', type: 'string', contentEncoding: 'base64' }
+  const temporalType = temporalTypes.find((type) => instanceOf === Temporal[type])
+  if (temporalType !== undefined) return { [typeKeyword]: temporalType, type: 'string' }
   switch (def.type) {
     case 'bigint':
       return { [typeKeyword]: 'bigint', type: side === 'input' ? ['string', 'integer'] : 'string', pattern: '^-?\\d+$' }

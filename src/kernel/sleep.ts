@@ -8,6 +8,7 @@ import { checkNumber } from '../base/option-checks.ts'
 import type { Clock } from '../platform/clock.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Signal } from '../base/signal.ts'
+import { type Duration, millisecondsOf } from '../base/temporal.ts'
 
 /** The longest delay of a JavaScript timer, about 24 days; a longer one would fire at once. */
 export const timerMsMax = 2_147_483_647
@@ -15,11 +16,12 @@ export const timerMsMax = 2_147_483_647
 /** @throws CardumenError `cancelled`, `option-invalid`. */
 export async function sleep(
   clock: Clock,
-  ms: number,
+  duration: Duration,
   signal: Signal | undefined,
   options: { readonly background?: boolean } = {},
 ): Promise<void> {
-  const delayMs = checkNumber('The time to sleep', ms, { kind: 'duration', most: timerMsMax })
+  const name = 'The time to sleep'
+  const delayMs = checkNumber(name, millisecondsOf(name, duration), { kind: 'duration', most: timerMsMax })
   if (signal?.aborted === true) throw givenUp(signal)
   await new Promise<void>((resolve, reject) => {
     const onEnd = (): void => {

@@ -4,9 +4,9 @@ import { crc32 } from '../base/crc32.ts'
 import { checkNumber, guessFor, type Refusal, unknownOptionIn, warnOfIneffective } from '../base/option-checks.ts'
 import { seededRandom } from '../base/random.ts'
 import { toUtf8 } from '../base/text.ts'
-import { attempt } from '../base/thrown.ts'
 import { encode } from '../base/codec/codec.ts'
 import { isThenable } from '../base/thrown.ts'
+import { type Duration, epochMsOf, lacksTimeZone, millisecondsOf, type PointInTime } from '../base/temporal.ts'
 
 /** A hundred years. */
 const durationMsMax = 3_155_760_000_000
@@ -20,9 +20,9 @@ export const tagCharactersMax = 200
 
 /** The pauses between attempts: the first, how it grows, and its limit. */
 export interface Backoff {
-  readonly initialMs?: number
+  readonly initialMs?: Duration
   readonly factor?: number
-  readonly maxMs?: number
+  readonly maxMs?: Duration
   /** From 0 to 1: each pause is shorter by up to this share, so that runs that fail together do not retry together. Default 0. */
   readonly jitter?: number
 }
@@ -34,16 +34,16 @@ export interface JobOptions {
   /** A whole number from 0, which goes first in the queue, to 255. Default 1. */
   readonly priority?: number | undefined
   /** The run begins no earlier than this long after its start, by the wall clock. */
-  readonly delayMs?: number | undefined
+  readonly delayMs?: Duration | undefined
   /** The run begins no earlier than this, in place of `delayMs`. A time in the past is due now. */
-  readonly runAt?: Date | undefined
+  readonly runAt?: PointInTime | undefined
   /** How often the function may throw before the run fails. Default 1; may be Infinity. */
   readonly attempts?: number | undefined
   /**
    * An attempt that works for this long is aborted, and fails with `timed-out`. The time starts again after each wait in
    * which the run only sleeps, or awaits a message or a child. Default Infinity.
    */
-  readonly attemptTimeoutMs?: number | undefined
+  readonly attemptTimeoutMs?: Duration | undefined
   /** The run is stopped after it has ended its process this often without finishing a step. Default 5; may be Infinity. */
   readonly crashes?: number | undefined
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
@@ -68,8 +68,11 @@ export const jobOptionNames: readonly string[] = [
   'carried',
 ]
 
-export interface Retries extends Required<Omit<Backoff, 'jitter'>>, Pick<Backoff, 'jitter'> {
+export interface Retries extends Pick<Backoff, 'jitter'> {
   readonly attempts: number
+  readonly initialMs: number
+  readonly factor: number
+  readonly maxMs: number
 }
 
 /**
@@ -124,13 +127,13 @@ export function jobSettingsOf<Queue>(
   invalid: Refusal,
   isOpen = false,
 ): JobSettings<Queue> {
-  const { queue, group, priority = 1, delayMs = 0, attemptTimeoutMs = Infinity } = options
+  const { queue, group, priority = 1 } = options
   if (queue === undefined && !isOpen)
     for (const option of ['group', 'priority'] as const)
       if (options[option] !== undefined) throw invalid(option, options[option], 'left out, or given with a queue')
   if (group !== undefined) checkGroup(group, invalid)
   checkNumber('priority', priority, { kind: 'count', most: priorityMax }, invalid)
-  checkDelay('delayMs', delayMs, invalid)
+  const delayMs = options.delayMs === undefined ? 0 : checkDelay('delayMs', options.delayMs, invalid)
   const retries = retriesOf(isOpen && options.attempts === undefined ? { ...options, attempts: 1 } : options, invalid)
   let settings: JobSettings<Queue> = {
     job: queue === undefined ? undefined : { queue, group: group ?? '', priority: storedPriorityOf(priority) },
@@ -144,14 +147,15 @@ export function jobSettingsOf<Queue>(
   settings = carrying(settings, options.carried, invalid)
   if (options.runAt !== undefined) {
     if (options.delayMs !== undefined) throw invalid('delayMs', delayMs, 'left out, since runAt is given')
-    const runAtMs = timeOfDate('runAt', options.runAt, invalid)
-    if (runAtMs === undefined) throw invalid('runAt', options.runAt, 'a Date')
+    const runAtMs = timeOf('runAt', options.runAt, invalid)
+    if (runAtMs === undefined)
+      throw invalid('runAt', options.runAt, 'a Date, a Temporal.Instant or a Temporal.ZonedDateTime')
     settings = { ...settings, runAtMs }
   }
-  if (attemptTimeoutMs !== Infinity) {
-    checkNumber(
+  if (options.attemptTimeoutMs !== undefined && options.attemptTimeoutMs !== Infinity) {
+    const attemptTimeoutMs = checkNumber(
       'attemptTimeoutMs',
-      attemptTimeoutMs,
+      millisecondsOf('attemptTimeoutMs', options.attemptTimeoutMs, invalid),
       { kind: 'duration', excludesLeast: true, allowsInfinity: true },
       invalid,
     )
@@ -174,14 +178,10 @@ export function retriesOf(options: JobOptions, invalid: Refusal): Retries {
   if (typeof backoff !== 'object' || backoff === null)
     throw invalid('backoff', backoff, 'an object with initialMs, factor, maxMs or jitter')
   checkOptions(backoff, ['initialMs', 'factor', 'maxMs', 'jitter'], invalid)
-  const {
-    initialMs = initialMsDefault,
-    factor = factorDefault,
-    maxMs = Math.max(initialMs, maxMsDefault),
-    jitter = 0,
-  } = backoff
-  checkDelay('backoff.initialMs', initialMs, invalid)
-  checkDelay('backoff.maxMs', maxMs, invalid)
+  const { initialMs: initial = initialMsDefault, factor = factorDefault, jitter = 0 } = backoff
+  const initialMs = checkDelay('backoff.initialMs', initial, invalid)
+  const { maxMs: max = Math.max(initialMs, maxMsDefault) } = backoff
+  const maxMs = checkDelay('backoff.maxMs', max, invalid)
   checkNumber('backoff.factor', factor, { kind: 'number', least: 1 }, invalid)
   checkNumber('backoff.jitter', jitter, { kind: 'number', most: 1 }, invalid)
   if (options.attempts === undefined) warnOfIneffective('backoff', 'without attempts, whose default is 1')
@@ -208,9 +208,10 @@ export function delayMsOf({ delayMs, runAtMs }: JobSettings, startedAtMs: number
   return runAtMs !== undefined && runAtMs > startedAtMs ? runAtMs - startedAtMs : delayMs
 }
 
-/** Milliseconds since 1970, or undefined if the value is not a Date of any realm. Refuses an invalid Date. */
-export function timeOfDate(option: string, value: unknown, invalid: Refusal): number | undefined {
-  const atMs = typeof value === 'object' ? attempt(() => (value as Date).getTime()) : undefined
+/** Milliseconds since 1970, or undefined if the value is not a point in time. Refuses an invalid Date. */
+export function timeOf(option: string, value: unknown, invalid: Refusal): number | undefined {
+  if (lacksTimeZone(value)) throw invalid(option, value, 'in a time zone: use its toZonedDateTime, or a Date')
+  const atMs = epochMsOf(value)
   if (atMs !== undefined && !Number.isFinite(atMs)) throw invalid(option, 'an invalid Date', 'a valid one')
   return atMs
 }
@@ -226,8 +227,9 @@ export function checkOptions(options: object, known: readonly string[], invalid:
   throw guess === undefined ? error : new CardumenError(error.code, `${error.message} ${guess}`)
 }
 
-export function checkDelay(option: string, valueMs: number, invalid: Refusal): void {
-  checkNumber(option, valueMs, { kind: 'duration', most: durationMsMax }, invalid)
+/** Returns its milliseconds. */
+export function checkDelay(option: string, value: Duration, invalid: Refusal): number {
+  return checkNumber(option, millisecondsOf(option, value, invalid), { kind: 'duration', most: durationMsMax }, invalid)
 }
 
 function checkedTags(tags: readonly string[], invalid: Refusal): readonly string[] {

@@ -7,6 +7,7 @@
 import { invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkDuration, type Refusal } from '../base/option-checks.ts'
+import { type Duration, millisecondsOf } from '../base/temporal.ts'
 import { filledPattern, type FromArguments } from './argument-paths.ts'
 import { type Backoff, backoffOf, type JobOptions, type JobSettings, jobSettingsOf, priorityOf } from './job-options.ts'
 import { keyOfText } from './run-keys.ts'
@@ -17,8 +18,8 @@ export interface RunDefaults
   extends Pick<JobOptions, 'attempts' | 'backoff' | 'attemptTimeoutMs' | 'crashes' | 'priority' | 'tags'> {
   /** The path of the queue in which the runs wait. */
   readonly queue?: string | undefined
-  readonly deadlineMs?: number | undefined
-  readonly retentionMs?: number | RetentionByOutcome | undefined
+  readonly deadlineMs?: Duration | undefined
+  readonly retentionMs?: Duration | RetentionByOutcome | undefined
 }
 
 export const conflictChoices = ['fail', 'use-existing'] as const
@@ -39,7 +40,7 @@ export interface RunDeclaration extends RunDefaults {
 export interface StepDefaults {
   readonly attempts?: number | undefined
   readonly backoff?: Backoff | undefined
-  readonly timeoutMs?: number | undefined
+  readonly timeoutMs?: Duration | undefined
 }
 
 /** What holds for one function. A part is unset if nothing is declared for it. */
@@ -116,8 +117,8 @@ export function resolveRun<Queue = string>(
   const patterns = isOpen ? undefined : defaults?.fromArguments
   const taken = patterns && takenFromArguments(merged, patterns, call, invalid)
   const options = taken === undefined ? merged : { ...merged, ...taken }
-  const { deadlineMs = Infinity, retentionMs } = options
-  checkDuration('deadlineMs', deadlineMs, invalid)
+  const { deadlineMs: deadline = Infinity, retentionMs } = options
+  const deadlineMs = checkDuration('deadlineMs', millisecondsOf('deadlineMs', deadline, invalid), invalid)
   const retention = retentionMs === undefined ? undefined : checkedRetention(retentionMs, invalid)
   const settings = jobSettingsOf<Queue | string>(options, invalid, isOpen)
   if (!isOpen) return { settings, retention, deadlineMs, key: taken?.key }

@@ -1,5 +1,6 @@
 /** How long a run is kept after its end: the option `retentionMs`, and its stored form. */
 import { checkDuration, type Refusal } from '../base/option-checks.ts'
+import { type Duration, millisecondsOf } from '../base/temporal.ts'
 import { checkOptions } from './job-options.ts'
 
 const retentionDaysDefault = 7
@@ -9,11 +10,11 @@ const outcomes = ['done', 'failed', 'cancelled'] as const
 /** The milliseconds for which a run is kept, by the way in which it has ended. Each may be Infinity. */
 export interface RetentionByOutcome {
   /** Default seven days. */
-  readonly done?: number | undefined
+  readonly done?: Duration | undefined
   /** Default seven days. */
-  readonly failed?: number | undefined
+  readonly failed?: Duration | undefined
   /** Default: the same as `failed`. */
-  readonly cancelled?: number | undefined
+  readonly cancelled?: Duration | undefined
 }
 
 type Times = Readonly<Record<(typeof outcomes)[number], number>>
@@ -28,13 +29,13 @@ export interface Retention {
   readonly retentionByOutcome?: Times | undefined
 }
 
-export function checkedRetention(given: number | RetentionByOutcome | undefined, invalid: Refusal): Retention {
-  const checked = (option: string, valueMs: unknown = retentionMsDefault): number =>
-    checkDuration(option, valueMs, invalid)
+export function checkedRetention(given: Duration | RetentionByOutcome | undefined, invalid: Refusal): Retention {
+  const checked = (option: string, value: Duration = retentionMsDefault): number =>
+    checkDuration(option, millisecondsOf(option, value, invalid), invalid)
   if (typeof given !== 'object' || Object.prototype.toString.call(given) !== '[object Object]')
-    return { retentionMs: checked('retentionMs', given) }
+    return { retentionMs: checked('retentionMs', given as Duration | undefined) }
   checkOptions(given, outcomes, (_, name, expected) => invalid('An outcome in retentionMs', name, expected))
-  const { done, failed, cancelled = failed } = given
+  const { done, failed, cancelled = failed } = given as RetentionByOutcome
   return retentionFor({
     done: checked('retentionMs.done', done),
     failed: checked('retentionMs.failed', failed),
@@ -47,7 +48,7 @@ export function retentionTimesOf({ retentionMs, retentionByOutcome }: Retention)
 }
 
 /** The retention of a run that has not ended. @param least - a lower bound for each outcome. */
-export function retentionFor(given: Times, least: RetentionByOutcome = {}): Retention {
+export function retentionFor(given: Times, least: Partial<Record<keyof Times, number | undefined>> = {}): Retention {
   const times = { ...given }
   for (const outcome of outcomes) times[outcome] = Math.max(given[outcome], least[outcome] ?? 0)
   const retentionMs = Math.max(times.done, times.failed, times.cancelled)

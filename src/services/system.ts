@@ -34,6 +34,7 @@ import type { Random } from '../base/random.ts'
 import type { Signal } from '../base/signal.ts'
 import { sleep } from '../kernel/sleep.ts'
 import { messageOf } from '../base/thrown.ts'
+import type { Duration } from '../base/temporal.ts'
 import { withInput, withInputs } from './compute/programs/held-input.ts'
 import {
   isWork,
@@ -266,12 +267,12 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Resolves after at least `ms` milliseconds of `clock`. Keeps the process alive meanwhile.
-   * @throws CardumenError `cancelled` as soon as the signal aborts; `option-invalid` if `ms` is out of range.
+   * Resolves after at least this long on `clock`. Keeps the process alive meanwhile.
+   * @throws CardumenError `cancelled` as soon as the signal aborts; `option-invalid` if the duration is out of range.
    */
-  async sleep(ms: number, options: { readonly signal?: Signal } = {}): Promise<void> {
+  async sleep(duration: Duration, options: { readonly signal?: Signal } = {}): Promise<void> {
     checkOptionNames('sleep', options, ['signal'])
-    await sleep(this.clock, ms, options.signal)
+    await sleep(this.clock, duration, options.signal)
   }
 
   /**

@@ -8,8 +8,9 @@
 import timers from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { checkOptionNames } from '../base/option-checks.ts'
-import { messageOf } from '../base/thrown.ts'
+import { attempt, messageOf } from '../base/thrown.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
+import { plain } from '../node/local/plain-value.ts'
 import { stepsOfJournal } from '../services/durable/runs/read/inspect.ts'
 import { currentRun, type Family } from './memory-run.ts'
 import { Mocks } from './mocks.ts'
@@ -120,7 +121,7 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
   const replayed = await replayOf(first)
   if (replayed !== undefined) nondeterminism.add(replayed)
   for (const [id, { value }] of (await play()).bodies)
-    if (first.bodies.has(id) && !isDeepStrictEqual(value, first.bodies.get(id)?.value))
+    if (first.bodies.has(id) && !isEqual(value, first.bodies.get(id)?.value))
       pinned.set(id, first.bodies.get(id)?.value)
   const expected = (await play()).outcome
   const [differences, interrupted, repeated] = [[] as CrashOutcome[], [] as CrashOutcome[], new Set<string>()]
@@ -222,7 +223,13 @@ function isSame(left: CrashOutcome, right: CrashOutcome): boolean {
     error && messageOf(error),
     observed,
   ]
-  return isDeepStrictEqual(comparable(left), comparable(right))
+  return isEqual(comparable(left), comparable(right))
+}
+
+/** Node takes any two values of one type of Temporal for equal, so their JSON is compared too. */
+function isEqual(left: unknown, right: unknown): boolean {
+  const jsonOf = (value: unknown): unknown => attempt(() => plain(value, false))
+  return isDeepStrictEqual(left, right) && isDeepStrictEqual(jsonOf(left), jsonOf(right))
 }
 
 function textOf(outcome: CrashOutcome, showsObserved = true): string {

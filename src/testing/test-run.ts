@@ -2,6 +2,7 @@
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkNumber, checkOptionNames } from '../base/option-checks.ts'
+import { type Duration, millisecondsOf } from '../base/temporal.ts'
 import type { Cancel } from '../platform/clock.ts'
 import type { JobOptions } from '../platform/job-options.ts'
 import { resolveRun } from '../platform/run-defaults.ts'
@@ -46,7 +47,7 @@ export interface TestRunOptions extends Pick<JobOptions, 'attempts' | 'attemptTi
   readonly system?: object | undefined
   /** The key of the run. Default: the one from its arguments, or else "test". */
   readonly key?: string | undefined
-  readonly deadlineMs?: number | undefined
+  readonly deadlineMs?: Duration | undefined
 }
 
 export const testRunOptionNames: readonly string[] = [
@@ -79,7 +80,7 @@ export interface TestRun<Result = unknown> {
    */
   result(): Promise<Result>
   /** Lets this much time pass, and resolves when the run only waits, or has ended. Default 0. */
-  skip(durationMs?: number): Promise<void>
+  skip(duration?: Duration): Promise<void>
   /** Stores a message, now. @param options - `to` is the key of a child, such as "test/shipping". */
   send(name: string, value?: unknown, options?: { readonly to?: string }): void
   /**
@@ -188,7 +189,8 @@ export class FamilyRun implements TestRun {
     throw decode(outcome.value)
   }
 
-  async skip(durationMs = 0): Promise<void> {
+  async skip(duration: Duration = 0): Promise<void> {
+    const durationMs = millisecondsOf('The time to skip', duration)
     checkNumber('The time to skip', durationMs, { kind: 'duration' })
     const untilMs = this.#family.time.nowMs + durationMs
     await this.#pass(untilMs, () => false)

@@ -10,6 +10,8 @@ import { sharedByCopies, stepScopeKey } from '../services/durable/replay/step.ts
 
 type Source = readonly [owner: object, property: string, label: string]
 
+const temporalClocks = ['instant', 'zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO']
+
 const listeners = new Set<(text: string) => void>()
 let restore: (() => void)[] = []
 
@@ -30,6 +32,7 @@ function sources(): readonly Source[] {
     [Math, 'random', 'Math.random()'],
     [Date, 'now', 'Date.now()'],
     [globalThis, 'Date', 'new Date()'],
+    ...temporalClocks.map((name): Source => [Temporal.Now, name, `Temporal.Now.${name}()`]),
     [performance, 'now', 'performance.now()'],
     ...['randomUUID', 'getRandomValues'].map((name): Source => [crypto, name, `crypto.${name}()`]),
     ...['randomUUID', 'randomBytes', 'randomInt'].map((name): Source => [nodeCrypto, name, `crypto.${name}()`]),

@@ -41,7 +41,7 @@ const daemonCloseMs = 10_000
 export function simulated(play: (site: Site) => Promise<void>): Promise<void> {
   const ledger = new Ledger(linesInMemory())
   const attached: VirtualProgram = ({ clock, args }) =>
-    runProgram(ledger, { sleep: (ms) => new Promise((resolve) => void clock.after(ms, resolve)) }, args)
+    runProgram(ledger, { sleep: (ms) => new Promise((resolve) => void clock.after(Number(ms), resolve)) }, args)
   const others = [...workers, ...daemons, terminal]
   const director = async (world: World): Promise<void> => {
     using site = new SimulatedSite(world, ledger)

@@ -1,6 +1,7 @@
 /** Dates, priorities, jitter, postponements and the limits of one group. `coming-from.test.ts` has their plain uses. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { z } from 'zod'
 import { RetryAfterError, step } from '../../src/cardumen.ts'
 import { testRun } from '../../src/testing/test-run.ts'
 import { queuePath, throwing, withJobs } from '../support/job-bed.ts'
@@ -29,6 +30,43 @@ describe('a Date', () => {
     await run.result()
     assert.equal(run.elapsedMs, 9_000)
     await assert.rejects(testRun(() => step.sleep('wait', new Date(Number.NaN))).result(), /invalid Date/)
+  })
+})
+
+describe('a time of Temporal', () => {
+  const seconds = (count: number): Temporal.Duration => Temporal.Duration.from({ seconds: count })
+
+  it('times sleeps, waits, pauses and children', async () => {
+    const child = (): number => 1
+    const run = testRun(async () => {
+      const at = (ms: number): Temporal.Instant => Temporal.Instant.fromEpochMilliseconds(step.run.startedAtMs + ms)
+      const nap = await step('plan', () => seconds(1))
+      await step.sleep('for', nap)
+      await step.sleep('past', nap.negated())
+      await step.sleep('until', at(2_000))
+      await step.with({ runAt: at(3_000).toZonedDateTimeISO('Asia/Tokyo') }).call('at', child)
+      await step.with({ delayMs: nap, deadlineMs: seconds(9), retentionMs: seconds(9) }).call('after', child)
+      await step.receive('never', z.string(), { timeoutMs: nap }).catch(() => undefined)
+      const backoff = { initialMs: nap }
+      await step('pause', () => assert.fail(), { attempts: 2, backoff }).catch(() => undefined)
+      const busy = (): Promise<never> => Promise.reject(new RetryAfterError('Busy.', nap))
+      await step('busy', busy, { attempts: 2 }).catch(() => undefined)
+      await step.sleep('long', Temporal.Duration.from({ weeks: 1, days: 1 }))
+    })
+    await run.result()
+    assert.equal(run.elapsedMs, 7_000 + 8 * 86_400_000)
+  })
+
+  it('delays a job', () =>
+    withJobs(async ({ add }) => {
+      const { wakeAtMs = 0, startedAtMs } = await (await add('a', { delayMs: seconds(60) })).describe()
+      assert.equal(Math.round(wakeAtMs - startedAtMs), 60_000)
+    }))
+
+  it('is refused without a fixed length or a time zone', async () => {
+    const sleeping = (time: unknown): Promise<void> => testRun(() => step.sleep('wait', time as never)).result()
+    await assert.rejects(sleeping(Temporal.Duration.from({ months: 1 })), /P1M; it must be of a fixed length/)
+    await assert.rejects(sleeping(Temporal.PlainDate.from('2030-01-01')), /2030-01-01; it must be in a time zone/)
   })
 })
 

@@ -39,6 +39,7 @@ const leaves = [
     fc.uint8Array().map((bytes) => Buffer.from(bytes)),
   ),
   shape('address', z.instanceof(URL), fc.constant(new URL('https://a.test/ñ?b'))),
+  shape('day', z.instanceof(Temporal.PlainDate), fc.constant(Temporal.PlainDate.from('2030-01-02'))),
   shape('regexp', z.instanceof(RegExp), fc.constantFrom(/a\/b/giu, new RegExp(''))),
   shape('error', z.instanceof(Error), fc.constant(new Error('no'))),
   shape('null', z.null(), fc.constant(null)),

@@ -84,6 +84,41 @@ test('every sendable value arrives equal', async () => {
   await fc.assert(fc.property(sendable, (value) => assert.deepStrictEqual(decode(encode(value)), value)))
 })
 
+const zoned = fc
+  .tuple(
+    fc.bigInt({ min: -(10n ** 20n), max: 10n ** 20n }),
+    fc.constantFrom('UTC', 'Africa/Monrovia', 'Europe/Madrid', '+05:30'),
+    fc.constantFrom('iso8601', 'gregory', 'japanese'),
+  )
+  .map((parts) => new Temporal.ZonedDateTime(...parts))
+
+test('every value of Temporal arrives with its type, also in an error', async () => {
+  await fc.assert(
+    fc.property(zoned, (time) => {
+      const date = time.toPlainDate()
+      const others = [time.toPlainDateTime(), time.toPlainTime(), date.toPlainYearMonth(), date.toPlainMonthDay()]
+      for (const value of [time, date, time.toInstant(), ...others]) {
+        const [error, arrived] = decode(encode([Object.assign(new Error(), { value }), value])) as [object, object]
+        for (const each of [arrived, Reflect.get(error, 'value') as object])
+          assert.ok(each.constructor === value.constructor && value.equals(each as never), String(value))
+      }
+    }),
+  )
+})
+
+test('a duration keeps each of its units', () => {
+  const sent = Temporal.Duration.from({ months: -2, seconds: -70, milliseconds: -1_500 })
+  const { months, seconds, milliseconds } = decode(encode(sent)) as Temporal.Duration
+  assert.deepEqual([months, seconds, milliseconds], [-2, -70, -1_500])
+})
+
+test('a value that only resembles one of Temporal is refused', () => {
+  class Birthday extends Temporal.PlainDate {}
+  const polyfilled = Object.create({ [Symbol.toStringTag]: 'Temporal.PlainDate' }) as object
+  for (const value of [new Birthday(2_000, 1, 1), polyfilled])
+    assert.throws(() => encode(value), { code: 'cannot-travel' })
+})
+
 test('text that was cut inside an emoji arrives unchanged, in any position', async () => {
   await fc.assert(
     fc.property(cutText, cutText, (text, other) => {

@@ -2,8 +2,8 @@
  * The codec for arguments and results: converts values to bytes and back.
  *
  * JSON values, undefined, Date, bytes and 64-bit bigints are encoded as plain MessagePack. Any other value uses a second
- * form, `tagged.ts`: one that contains a Map, Set, Error, URL, RegExp, another typed array, a large bigint or an instance of a
- * registered class, or something that msgpackr writes wrongly (an object with over 65,535 fields, long text that was cut
+ * form, `tagged.ts`: one that contains a Map, Set, Error, URL, RegExp, a value of Temporal, another typed array, a large bigint or an
+ * instance of a registered class, or something that msgpackr writes wrongly (an object with over 65,535 fields, long text that was cut
  * inside an emoji). That form begins with 0xc1, a byte that MessagePack never uses. msgpackr's own extensions are not
  * used: their registry is global, so ours would change how a user's program reads its own data.
  * Encoding refuses values that cannot be sent and names their path. Decoding is strict and uses our own reader

@@ -9,6 +9,7 @@ import { bufferPrototype } from './buffer-marks.ts'
 import { isError } from '../thrown.ts'
 import { registeredClassOf } from './registered-classes.ts'
 import { abridged } from '../text.ts'
+import { temporalTypeOf } from '../temporal.ts'
 
 /** Largest nesting of arrays and objects; both sides refuse a deeper value. */
 export const depthMax = 128
@@ -88,7 +89,7 @@ function kindOfObject(value: object, depth: number): Kind {
   if (prototype === Map.prototype) return tagging(kindOfEntries(value as ReadonlyMap<unknown, unknown>, depth + 1))
   if (prototype === Set.prototype) return tagging(kindOfItems([...(value as ReadonlySet<unknown>)], depth + 1))
   if (isError(value) || prototype === ArrayBuffer.prototype || isTypedArray(value)) return 'tagged'
-  if (isUrl(value) || isRegExp(value)) return 'tagged'
+  if (isUrl(value) || isRegExp(value) || temporalTypeOf(value) !== undefined) return 'tagged'
   if (registeredClassOf(value) !== undefined) return 'tagged'
   if (!isBareInstance(value)) return 'refused'
   met.bareInstances++

@@ -5,7 +5,7 @@
  * finding only selects an overload that editors strike through and linters report. It never fails a compilation.
  */
 
-/** Types that travel although they have methods. A URL and a capability are not declared in this layer. */
+/** Types that travel although they have methods. A URL, a capability and Temporal's types are recognised by their shape. */
 export type WholeValue =
   | string
   | number
@@ -16,6 +16,7 @@ export type WholeValue =
   | Error
   | ArrayBufferLike
   | ArrayBufferView
+  | { readonly [Symbol.toStringTag]: `Temporal.${string}` }
   | { readonly href: string; readonly searchParams: unknown }
   | { readonly restrict: unknown; readonly equals: unknown }
 

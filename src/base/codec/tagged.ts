@@ -41,6 +41,7 @@ import {
   urlOf,
 } from './sendable.ts'
 import { abridged } from '../text.ts'
+import { partsOfTemporal, temporalOfParts, temporalTypeOf } from '../temporal.ts'
 
 const tagOf = {
   array: 0,
@@ -59,6 +60,8 @@ const tagOf = {
   url: 10,
   /** `[11, source, flags]` */
   regExp: 11,
+  /** `[12, type, …parts]`: a value of Temporal. */
+  temporal: 12,
 } as const
 
 export const fieldsTag: number = tagOf.fields
@@ -112,6 +115,8 @@ export function tagged(value: unknown, room?: Room): unknown {
   // Errors leave these out: their stored format has no such tags, and a URL may contain a password.
   if (room === undefined && isUrl(value)) return [tagOf.url, value.href]
   if (room === undefined && isRegExp(value)) return [tagOf.regExp, tagged(value.source), value.flags]
+  const temporalType = temporalTypeOf(value)
+  if (temporalType !== undefined) return [tagOf.temporal, ...partsOfTemporal(value, temporalType)]
   const registered = registeredClassOf(value)
   if (registered !== undefined) return [tagOf.registered, registered.tag, plainView(registered.toBytes(value))]
   if (room === undefined && isBareInstance(value)) return taggedFields(Object.entries(value), part)
@@ -157,6 +162,8 @@ export function untagged(value: unknown, depth = 0): unknown {
       return urlOf(stringOf(items[1]))
     case tagOf.regExp:
       return new RegExp(stringOf(untagged(items[1], depthMax)), stringOf(items[2]))
+    case tagOf.temporal:
+      return temporalOfParts(items.slice(1))
     default:
       throw malformed('an array without a known tag')
   }

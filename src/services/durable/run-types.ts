@@ -3,6 +3,7 @@ import type { CountedLine } from '../../base/counted-lines.ts'
 import type { runStates } from '../../platform/run-store.ts'
 import type { IfGenerator } from '../../base/generator-call.ts'
 import type { Signal } from '../../base/signal.ts'
+import type { Duration } from '../../base/temporal.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
 import type { StepType } from '../../platform/journal.ts'
 import type { LogLevel } from '../../platform/run-output.ts'
@@ -46,9 +47,9 @@ export interface StartOptions extends JobOptions {
    */
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
-  readonly deadlineMs?: number | undefined
+  readonly deadlineMs?: Duration | undefined
   /** How long the run and its key are kept after its end, or after each kind of end. Default seven days; may be Infinity. */
-  readonly retentionMs?: number | RetentionByOutcome | undefined
+  readonly retentionMs?: Duration | RetentionByOutcome | undefined
   /**
    * Goes to the run that has the `key`, whatever its arguments, or starts the run and is its first message. With it,
    * `replace` defaults to `'ended'`. With `replace: 'failed'`, a run that is done refuses it with `run-ended`. A run of
@@ -82,7 +83,7 @@ export interface Throttle {
   /** Any text that is not empty. Each function has its own keys. */
   readonly key: string
   /** The least time between two runs. */
-  readonly periodMs: number
+  readonly periodMs: Duration
 }
 
 /** Which starts are debounced together, and how. */
@@ -90,9 +91,9 @@ export interface Debounce {
   /** Any text that is not empty. Each function has its own keys. */
   readonly key: string
   /** The run is due this long after the last start. */
-  readonly periodMs: number
+  readonly periodMs: Duration
   /** The run is due at most this long after the first start. Default Infinity. */
-  readonly maxWaitMs?: number | undefined
+  readonly maxWaitMs?: Duration | undefined
 }
 
 /** The options of `RunHandle.fork`. */

@@ -13,6 +13,7 @@ import type { Transferable } from 'node:worker_threads'
 import { isUrl } from '../../base/codec/sendable.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { type PackedError, packError, unpackError } from '../../base/codec/tagged.ts'
+import { partsOfTemporal, temporalOfParts, type TemporalParts, temporalTypeOf } from '../../base/temporal.ts'
 import { kinds } from './kinds.ts'
 import { isShareable, pack, type Packed, type Unpack } from './shareable.ts'
 import { type Destination, isData, isPlain, SendableCheck } from './sendable-check.ts'
@@ -25,9 +26,11 @@ export interface PackedArguments {
   readonly errors?: readonly (readonly [Error, PackedError])[]
   /** The Buffers in `values`, if any, which structured clone turns into plain bytes. */
   readonly buffers?: readonly Uint8Array[]
-  /** The objects in `values` that stand for URLs, if any. */
-  readonly urls?: readonly { readonly href: string }[]
+  /** The objects in `values` that stand for URLs and values of Temporal, if any. */
+  readonly rebuilt?: readonly Rebuilt[]
 }
+
+type Rebuilt = { readonly href: string } | { readonly temporal: TemporalParts }
 
 interface PackedShareable extends Packed {
   /** The empty object in `values` that the shareable object replaces. */
@@ -55,14 +58,14 @@ export function packArguments(values: readonly unknown[], options: PackOptions =
     shared: copies?.shared ?? [],
   }
   if (check.buffers.length > 0) packed = { ...packed, buffers: check.buffers }
-  if (copies !== undefined && copies.urls.length > 0) packed = { ...packed, urls: copies.urls }
+  if (copies !== undefined && copies.rebuilt.length > 0) packed = { ...packed, rebuilt: copies.rebuilt }
   if (check.errors.length === 0) return packed
   return { ...packed, errors: check.errors.map((error) => [error, packError(error)]) }
 }
 
 /** Whether `values` can be sent and used without the rest. */
-export function isOnlyValues({ shared, errors, buffers, urls }: PackedArguments): boolean {
-  return shared.length === 0 && (errors ?? buffers ?? urls) === undefined
+export function isOnlyValues({ shared, errors, buffers, rebuilt }: PackedArguments): boolean {
+  return shared.length === 0 && (errors ?? buffers ?? rebuilt) === undefined
 }
 
 /**
@@ -78,10 +81,12 @@ export async function unpackArguments(packed: PackedArguments): Promise<unknown[
  * Like `unpackArguments`, but synchronous: only for kinds that this thread has loaded (`loadUnpackers`).
  * @throws CardumenError `thread-state`
  */
-export function unpackNow({ values, shared, errors = [], buffers = [], urls = [] }: PackedArguments): unknown[] {
+export function unpackNow({ values, shared, errors = [], buffers = [], rebuilt = [] }: PackedArguments): unknown[] {
   for (const [clone, packed] of errors) complete(clone, unpackError(packed))
   for (const bytes of buffers) Object.setPrototypeOf(bytes, Buffer.prototype as object)
-  const things = new Map<unknown, unknown>(urls.map((placeholder) => [placeholder, new URL(placeholder.href)]))
+  const things = new Map<unknown, unknown>(
+    rebuilt.map((each) => [each, 'href' in each ? new URL(each.href) : temporalOfParts(each.temporal)]),
+  )
   for (const { placeholder, kind, state } of shared) things.set(placeholder, unpackerOf(kind)(state as never))
   if (things.size > 0) fill(values, things, new Set())
   return [...values]
@@ -124,14 +129,16 @@ function unpackerOf(kind: string): Unpack {
 class Copies {
   readonly #copies = new Map<object, object>()
   readonly shared: PackedShareable[] = []
-  readonly urls: { readonly href: string }[] = []
+  readonly rebuilt: Rebuilt[] = []
 
   of(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value
     const known = this.#copies.get(value)
     if (known !== undefined) return known
     if (isShareable(value)) return this.#takeOut(value, value[pack]())
-    if (isUrl(value)) return this.#url(value)
+    if (isUrl(value)) return this.#standIn(value, { href: value.href })
+    const temporalType = temporalTypeOf(value)
+    if (temporalType !== undefined) return this.#standIn(value, { temporal: partsOfTemporal(value, temporalType) })
     if (types.isMap(value)) return this.#map(value)
     if (types.isSet(value)) return this.#set(value)
     if (Array.isArray(value)) return this.#entries(value, emptyArray(value.length))
@@ -145,10 +152,9 @@ class Copies {
     return placeholder
   }
 
-  #url(url: { readonly href: string }): object {
-    const placeholder = { href: url.href }
-    this.#copies.set(url, placeholder)
-    this.urls.push(placeholder)
+  #standIn(value: object, placeholder: Rebuilt): object {
+    this.#copies.set(value, placeholder)
+    this.rebuilt.push(placeholder)
     return placeholder
   }
 

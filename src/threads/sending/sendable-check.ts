@@ -11,6 +11,7 @@ import { isUrl } from '../../base/codec/sendable.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { abridged } from '../../base/text.ts'
+import { temporalTypeOf } from '../../base/temporal.ts'
 import { isShareable } from './shareable.ts'
 
 export type Destination = 'thread' | 'process'
@@ -26,7 +27,7 @@ export class SendableCheck {
   readonly #to: Destination
   readonly #transfer: ReadonlySet<unknown>
   #errorDepth = 0
-  /** Whether a `Shareable` object or a URL was found. */
+  /** Whether a `Shareable` object, a URL or a value of Temporal was found. */
   needsPlaceholders = false
   readonly buffers: Uint8Array[] = []
   readonly errors: Error[] = []
@@ -59,7 +60,7 @@ export class SendableCheck {
     if (depth > depthMax) return this.#refuse(path, `nested more than ${depthMax} deep`)
     this.#seen.add(value)
     if (Buffer.isBuffer(value)) this.buffers.push(value)
-    if (isShareable(value) || (isUrl(value) && this.#errorDepth === 0)) this.needsPlaceholders = true
+    if (isShareable(value) || (isRebuilt(value) && this.#errorDepth === 0)) this.needsPlaceholders = true
     else if (!this.#isLeaf(value, path)) this.#inside(value, path, depth + 1)
   }
 
@@ -81,7 +82,7 @@ export class SendableCheck {
     }
   }
 
-  /** Structured clone copies an error's cause, but shareable objects and URLs in it cannot be replaced. */
+  /** Structured clone copies an error's cause, but shareable objects, URLs and values of Temporal in it cannot be replaced. */
   #insideError(error: Error, path: string, depth: number): void {
     const { cause } = error
     this.errors.push(error)
@@ -120,6 +121,11 @@ function sharedMemoryIn(value: object): string | undefined {
   if (types.isSharedArrayBuffer(value)) return 'a SharedArrayBuffer'
   const isView = ArrayBuffer.isView(value) && types.isSharedArrayBuffer(value.buffer)
   return isView ? 'a view of a SharedArrayBuffer' : undefined
+}
+
+/** Whether structured clone cannot copy it, so that it is sent as plain data and built again. */
+export function isRebuilt(value: object): boolean {
+  return isUrl(value) || temporalTypeOf(value) !== undefined
 }
 
 export function isData(value: object): boolean {

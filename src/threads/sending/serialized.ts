@@ -1,15 +1,14 @@
-/** Values as bytes, for queues and channels. Node's serializer would empty a URL, so a value with one is packed first. */
+/** Values as bytes, for queues and channels. Node's serializer copies neither a URL nor a value of Temporal, so these are packed first. */
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
-import { isUrl } from '../../base/codec/sendable.ts'
 import { checkSendable, type PackedArguments, unpackNow } from './arguments.ts'
-import { isData } from './sendable-check.ts'
+import { isData, isRebuilt } from './sendable-check.ts'
 
 /** The serializer's own bytes begin with 0xff. */
 const packedForm = 0
 
 export function serializeValue(value: unknown): Uint8Array {
-  if (!hasUrl(value)) return serialize(value)
+  if (!hasRebuilt(value)) return serialize(value)
   return Buffer.concat([Uint8Array.of(packedForm), serialize(checkSendable(value, 'the value'))])
 }
 
@@ -17,11 +16,11 @@ export function deserializeValue(bytes: Uint8Array): unknown {
   return bytes[0] === packedForm ? unpackNow(deserialize(bytes.subarray(1)) as PackedArguments)[0] : deserialize(bytes)
 }
 
-function hasUrl(value: unknown): boolean {
+function hasRebuilt(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
   const found = new Set([value])
   for (const each of found) {
-    if (isUrl(each)) return true
+    if (isRebuilt(each)) return true
     for (const part of partsOf(each)) if (typeof part === 'object' && part !== null) found.add(part)
   }
   return false

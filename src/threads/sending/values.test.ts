@@ -26,3 +26,12 @@ test('they pass through a queue and a channel', async () => {
   await channel.sendAsync(value)
   assert.deepEqual(await channel.receiveAsync(), value)
 })
+
+test('a value of Temporal comes back from a pool and a queue', async () => {
+  const dated = { days: [Temporal.PlainDate.from('2030-01-02')] }
+  await using pool = new Pool(work, { threads: 1 })
+  const queue = BoundedQueue.ofValues(1_024, { capacity: 1 })
+  await queue.putAsync(dated)
+  for (const arrived of [await pool.run('same', dated), await queue.takeAsync()])
+    assert.equal((arrived as typeof dated).days[0]?.add({ days: 1 }).toString(), '2030-01-03')
+})

@@ -1,12 +1,13 @@
 /** One run of one handler. It works on a copy and only describes its effects, so it can be dropped at any moment. */
 import { checkNumber } from '../../../base/option-checks.ts'
-import { timeOfDate } from '../../../platform/job-options.ts'
+import { timeOf } from '../../../platform/job-options.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { checked, type Refusal, refused } from '../../../base/schema-check.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../base/signal.ts'
 import { asError, headlineOf, isThenable } from '../../../base/thrown.ts'
 import { viewOf } from '../../../base/object-view.ts'
+import { type Duration, millisecondsOf } from '../../../base/temporal.ts'
 import type { Member } from '../../../kernel/member.ts'
 import {
   clientOf,
@@ -133,10 +134,12 @@ export class Invocation implements ChangeContext<unknown> {
       const { reads, input } = definitionOf(this.#parts.service, operation)
       if (reads === true || input !== undefined)
         throw invalidOption('The operation of an alarm', operation, 'one that changes the object and has no input')
-      const dateMs = timeOfDate('The time of an alarm', when, invalidOption)
-      if (dateMs === undefined) checkNumber('The delay of an alarm', when, { kind: 'duration', least: -Infinity })
+      const dateMs = timeOf('The time of an alarm', when, invalidOption)
+      const name = 'The delay of an alarm'
+      const delayMs = dateMs === undefined ? millisecondsOf(name, when as Duration) : 0
+      checkNumber(name, delayMs, { kind: 'duration', least: -Infinity })
       const nowMs = this.#parts.member.clock.wallMs()
-      const atMs = Math.ceil(Math.max(nowMs, dateMs ?? nowMs + Number(when)))
+      const atMs = Math.ceil(Math.max(nowMs, dateMs ?? nowMs + delayMs))
       this.#alarms = { ...this.#alarms, [operation]: { atMs } }
     }
   }

@@ -1,6 +1,7 @@
 /** Durable objects as their handlers and callers see them. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Signal } from '../../../base/signal.ts'
+import type { Duration, PointInTime } from '../../../base/temporal.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
 import type { CallOptions, Checked, Given, ObjectService, Operations } from '../../../kernel/service.ts'
@@ -44,8 +45,8 @@ export interface ChangeContext<State, Alarm extends string = string> extends Rea
   state: State
   /** Starts a function of a work or a module as a durable run, with the options of its `with`. Returns the run's key. */
   readonly start: <Args extends unknown[]>(fn: { start(...args: Args): unknown }, ...args: NoInfer<Args>) => string
-  /** Calls the operation after the delay in milliseconds or at the Date, even if the object is asleep then. Replaces that operation's earlier alarm. */
-  readonly setAlarm: (operation: Alarm, when: number | Date) => void
+  /** Calls the operation after the delay or at the point in time, even if the object is asleep then. Replaces that operation's earlier alarm. */
+  readonly setAlarm: (operation: Alarm, when: Duration | PointInTime) => void
   readonly clearAlarm: (operation: Alarm) => void
 }
 

@@ -44,7 +44,8 @@ const sweepEveryMs = 60_000
 const sweepEverySteps = 50
 const receiptsPerSweep = 200
 
-export interface TransactionStep extends Pick<TransactionStepOptions, 'isolation' | 'timeoutMs'> {
+export interface TransactionStep extends Pick<TransactionStepOptions, 'isolation'> {
+  readonly timeoutMs: number | undefined
   readonly database: object
   readonly transact: Transact
   body(this: void, transaction: object, context: StepContext): unknown

@@ -6,6 +6,7 @@
 import { literalOf } from '../../../base/cardumen-error.ts'
 import { checkFlag, warnOfMagnitude, warnOnce } from '../../../base/option-checks.ts'
 import { attempt, fieldOf } from '../../../base/thrown.ts'
+import { type Duration, epochMsOf, millisecondsOf, type PointInTime } from '../../../base/temporal.ts'
 
 const kindKey = Symbol.for('cardumen.retry.error')
 const causesMax = 8
@@ -34,8 +35,9 @@ export class RetryAfterError extends Error {
   /** If false, the step or job is only postponed: it is called again under the same number, even in its last attempt. */
   declare readonly usesAttempt?: boolean
 
-  constructor(message: string, retryAfter: number | Date, options?: { cause?: unknown; usesAttempt?: boolean }) {
+  constructor(message: string, after: Duration | PointInTime, options?: { cause?: unknown; usesAttempt?: boolean }) {
     super(message, options)
+    const retryAfter = withoutTemporal(after)
     this.retryAfter = retryAfter
     checkFlag('usesAttempt', options?.usesAttempt)
     if (options?.usesAttempt === false) this.usesAttempt = false
@@ -54,6 +56,14 @@ export class RetryAfterError extends Error {
   static override [Symbol.hasInstance](value: unknown): boolean {
     return isInstanceOf(this, value)
   }
+}
+
+/** @throws CardumenError `option-invalid` for a duration without a fixed length. */
+function withoutTemporal(after: Duration | PointInTime): number | Date {
+  const atMs = epochMsOf(after)
+  if (atMs === undefined) return millisecondsOf('retryAfter', after as Duration)
+  // oxlint-disable-next-line no-restricted-globals -- nothing here reads a clock
+  return 'getTime' in Object(after) ? (after as Date) : new Date(atMs)
 }
 
 /** Keyed by the names that error records use for them. These names cannot clash with the exports of a module. */

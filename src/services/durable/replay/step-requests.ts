@@ -8,6 +8,7 @@ import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
 import { checkFlag, type Refusal } from '../../../base/option-checks.ts'
+import { type Duration, millisecondsOf, type PointInTime } from '../../../base/temporal.ts'
 import {
   checkDelay,
   checkOptions,
@@ -15,7 +16,7 @@ import {
   type JobSettings,
   pauseMsAfter,
   retriesOf,
-  timeOfDate,
+  timeOf,
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
@@ -443,8 +444,8 @@ function scopeRequest(kind: ScopeRequest['kind'], name: string, given: unknown):
 function tokenRequest(name: string, options: TokenOptions, handler: StepHandler): BodyRequest {
   const invalid = refusalOf(name)
   checkOptions(options, ['expiresInMs'], invalid)
-  const { expiresInMs = Infinity } = options
-  if (expiresInMs !== Infinity) checkDelay('expiresInMs', expiresInMs, invalid)
+  const { expiresInMs: life = Infinity } = options
+  const expiresInMs = life === Infinity ? Infinity : checkDelay('expiresInMs', life, invalid)
   const drawToken = (): string => handler.drawToken(expiresInMs)
   return { ...bodyRequest(name, drawToken, {}), drawToken }
 }
@@ -461,11 +462,11 @@ function tokenWaitRequest(
 }
 
 /** A negative duration is a time that has passed. */
-function sleepRequest(name: string, time: number | Date): StepRequest {
-  const untilMs = timeOfDate('The time', time, refusalOf(name))
+function sleepRequest(name: string, time: Duration | PointInTime): StepRequest {
+  const untilMs = timeOf('The time', time, refusalOf(name))
   if (untilMs !== undefined) return { type: 'sleep', durationMsFrom: (nowMs) => Math.max(0, untilMs - nowMs) }
-  const durationMs = time as number
-  if (!(durationMs < 0)) checkDelay('The duration', durationMs, refusalOf(name))
+  const durationMs = millisecondsOf('The duration', time as Duration, refusalOf(name))
+  if (typeof durationMs !== 'number' || !(durationMs < 0)) checkDelay('The duration', durationMs, refusalOf(name))
   return { type: 'sleep', durationMsFrom: () => Math.max(0, durationMs) }
 }
 
@@ -560,10 +561,9 @@ function settingsOf(
   }
 }
 
-function timeoutOf(name: string, timeoutMs: number | undefined): number | undefined {
+function timeoutOf(name: string, timeoutMs: Duration | undefined): number | undefined {
   if (timeoutMs === undefined || timeoutMs === Infinity) return undefined
-  checkDelay('timeoutMs', timeoutMs, refusalOf(name))
-  return timeoutMs
+  return checkDelay('timeoutMs', timeoutMs, refusalOf(name))
 }
 
 function refusalOf(name: string): Refusal {

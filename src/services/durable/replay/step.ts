@@ -7,6 +7,7 @@ import type { IfUnstorableResult, NotInferred, OrUntyped } from '../../../base/c
 import { decodeCopy } from '../../../base/codec/codec.ts'
 import { attempt as tryTo } from '../../../base/thrown.ts'
 import type { Signal } from '../../../base/signal.ts'
+import type { Duration, PointInTime } from '../../../base/temporal.ts'
 import type { ExecutionRequest, RunHistory, RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
@@ -36,7 +37,7 @@ export interface StepOptions {
   /** The pause between attempts. By default it starts at 100 ms and doubles up to a minute. */
   readonly backoff?: Backoff | undefined
   /** The limit for each attempt. A body that ignores its signal gets 5 s more before the step ends without it. */
-  readonly timeoutMs?: number | undefined
+  readonly timeoutMs?: Duration | undefined
   /** The body runs at most once. If it was cut off, the step throws `step-interrupted`. */
   readonly once?: boolean | undefined
   /**
@@ -93,13 +94,13 @@ export interface TransactionStepOptions extends Omit<StepOptions, 'once'> {
 /** The options of `step.createToken`. */
 export interface TokenOptions {
   /** After this time the token is refused, and the wait for it throws `timed-out`. Default: it lasts as long as its run. */
-  readonly expiresInMs?: number | undefined
+  readonly expiresInMs?: Duration | undefined
 }
 
 /** The options of `step.receive`. */
 export interface ReceiveOptions {
   /** Without a message in this time, the step throws `timed-out`. */
-  readonly timeoutMs?: number | undefined
+  readonly timeoutMs?: Duration | undefined
 }
 
 /** What `step.receiveAny` returns: the name of the message that came first, and its value. */
@@ -117,11 +118,11 @@ export interface ChildOptions extends JobOptions {
    */
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The child is cancelled this long after its start, and fails with `timed-out`. Default Infinity. */
-  readonly deadlineMs?: number | undefined
+  readonly deadlineMs?: Duration | undefined
   /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
   readonly queue?: string | undefined
   /** How long the child is kept after its end. Default: the parent's retention. */
-  readonly retentionMs?: number | RetentionByOutcome | undefined
+  readonly retentionMs?: Duration | RetentionByOutcome | undefined
 }
 
 /** What a function can know of its own run. */
@@ -220,8 +221,8 @@ export interface Step {
    * gets the same answer for a name every time.
    */
   patched(name: string): Promise<boolean>
-  /** Waits for so many milliseconds or until the Date, without holding a thread or a process. A replay keeps the first end. */
-  sleep(name: string, time: number | Date): Promise<void>
+  /** Waits for a duration or until a point in time, without holding a thread or a process. A replay keeps the first end. */
+  sleep(name: string, time: Duration | PointInTime): Promise<void>
   /** Takes the oldest message of this name. Throws `input-refused` if it does not match the schema. */
   receive<Value>(name: string, schema: StandardSchemaV1<unknown, Value>, options?: ReceiveOptions): Promise<Value>
   /** Takes the oldest message that has one of the names of `schemas`, and leaves the others. */

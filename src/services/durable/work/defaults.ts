@@ -1,6 +1,7 @@
 /** Checks the option `defaults` of a work, and works out what holds for each function. */
 import { type CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import type { Refusal } from '../../../base/option-checks.ts'
+import { type Duration, millisecondsOf } from '../../../base/temporal.ts'
 import { checkPatterns } from '../../../platform/argument-paths.ts'
 import { checkDelay, checkOptions, jobSettingsOf, retriesOf } from '../../../platform/job-options.ts'
 import {
@@ -127,7 +128,16 @@ function merged(shared: FunctionDefaults, own: FunctionDefaults = {}, invalid: R
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   retriesOf(steps, (option, value, expected) => invalid(`steps.${option}`, value, expected))
   if (timeoutMs !== Infinity) checkDelay('steps.timeoutMs', timeoutMs, invalid)
-  return { run: unlessEmpty(run), steps: unlessEmpty(steps) }
+  return { run: unlessEmpty(inMilliseconds(run)), steps: unlessEmpty(inMilliseconds(steps)) }
+}
+
+/** Checked defaults are stored and shown, so their durations become numbers. */
+function inMilliseconds<Options extends object>(options: Options): Options {
+  const entries = Object.entries(options).map(([name, value]: [string, unknown]) => {
+    const isNested = Object.prototype.toString.call(value) === '[object Object]'
+    return [name, isNested ? inMilliseconds(value as object) : millisecondsOf(name, value as Duration)]
+  })
+  return Object.fromEntries(entries) as Options
 }
 
 function checkLevel(level: FunctionDefaults, invalid: Refusal): void {

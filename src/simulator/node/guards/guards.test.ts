@@ -47,6 +47,8 @@ const reaches: Readonly<Record<string, readonly (readonly [named: string, instea
       ['scheduler wait', 'system.sleep', () => timersPromises.scheduler.wait(1)],
     ],
     Date: [
+      ['Temporal.Now.instant', 'system.clock.now()', () => Temporal.Now.instant()],
+      ['Temporal.Now.plainDateISO', 'system.clock.now()', () => Temporal.Now.plainDateISO()],
       ['Date.now', 'system.clock.now()', () => Date.now()],
       ['new Date()', 'system.clock.now()', () => new Date()],
       ['Date()', 'system.clock.now()', () => Date()],

@@ -83,6 +83,7 @@ function globalRefusals(): readonly Refusal[] {
     { name: '', instead: 'promises', holder: globalThis, keys: ['MessageChannel'] },
     { name: '', instead: joining, holder: guardedCalls, keys: ['join'] },
     { name: 'Date', instead: time, holder: Date, keys: ['now'] },
+    { name: 'Temporal.Now', instead: time, holder: Temporal.Now },
     { name: 'Math', instead: chance, holder: Math, keys: ['random'] },
     {
       name: 'performance',

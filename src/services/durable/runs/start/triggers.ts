@@ -57,11 +57,10 @@ export function triggerOf(options: StartOptions): Trigger | undefined {
     )
   if (Object(given) !== given) throw invalidOption(kind, given, '{ key, periodMs }')
   checkOptionNames(kind, given, ['key', 'periodMs', ...(kind === 'debounce' ? ['maxWaitMs'] : [])])
-  const { periodMs } = given
-  const maxWaitMs = options.debounce?.maxWaitMs ?? Infinity
+  const maxWait = options.debounce?.maxWaitMs ?? Infinity
   const key = triggerKeyOfText(`${kind}.key`, given.key)
-  checkDelay(`${kind}.periodMs`, periodMs, invalidOption)
-  if (maxWaitMs !== Infinity) checkDelay('debounce.maxWaitMs', maxWaitMs, invalidOption)
+  const periodMs = checkDelay(`${kind}.periodMs`, given.periodMs, invalidOption)
+  const maxWaitMs = maxWait === Infinity ? Infinity : checkDelay('debounce.maxWaitMs', maxWait, invalidOption)
   return { kind, key, periodMs, maxWaitMs }
 }
 
