@@ -1,5 +1,6 @@
 /** A Buffer, a URL and a RegExp on each route. Older rows have a Buffer exactly as a Uint8Array, which stands for those here. */
 import assert from 'node:assert/strict'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { defineService, defineTopic, defineWork, step, type System } from 'cardumen'
@@ -92,7 +93,12 @@ it('a journal matches items that were plain bytes, or could not be encoded', asy
     defineWork('items', { each: () => step.map('item', items, () => 1).then(() => step.receive('end', z.unknown())) })
   const run = testRun(over([Uint8Array.of(1), new URLSearchParams()]).each)
   await run.skip()
-  await saveJournal(run, join(folder, 'items.json'))
+  const path = join(folder, 'items.json')
+  await saveJournal(run, path)
+  // Older entries repeat the hash for an item that could not be encoded.
+  const aged = (_: string, part: { name?: string; hash?: number } | null): unknown =>
+    part?.name === 'item.1' ? { ...part, item: part.hash } : part
+  await writeFile(path, JSON.stringify(JSON.parse(await readFile(path, 'utf8'), aged)))
   await checkJournals(folder, over([Buffer.of(1), value.url]))
   await assert.rejects(checkJournals(folder, over([Buffer.of(2), value.url])))
 })

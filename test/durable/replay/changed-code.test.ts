@@ -1,5 +1,6 @@
 /** What becomes of a waiting run when its code changes. */
 import assert from 'node:assert/strict'
+import { EventEmitter } from 'node:events'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
 import { encode } from '../../../src/base/codec/codec.ts'
@@ -261,20 +262,39 @@ describe('a run continues with its own records', () => {
       }
     })
 
-  it('after an item of a map has changed, if the code may be the same or a retry says that it may', async () => {
+  it('after an item of a map has changed, only if a retry says that it may', async () => {
     const over = (greeting: string) => () =>
       step.map(
         'label',
         users.map((user) => ({ user, greeting })),
         ({ user }) => user,
       )
-    assert.deepEqual(resultOf(await (await deployed(over('Hi'), over('Ho'))).finish({ code: 'unknown' })), users)
+    assert.equal((await (await deployed(over('Hi'), over('Ho'))).finish({ code: 'unknown' }))?.kind, 'stopped')
+    assert.equal((await (await deployed(over('Hi'), over('Ho'))).finish({ code: 'same' }))?.kind, 'failed')
     const inserted = () => act('new').then(over('Ho'))
-    assert.deepEqual(resultOf(await (await deployed(over('Hi'), inserted)).finish({ code: 'unknown' })), users)
     await assertStops(await deployed(over('Hi'), inserted), 'label')
     const run = await deployed(over('Hi'), over('Ho'))
     run.journal.push({ kind: 'retried', atMs: 0, skipsUnasked: true })
     assert.deepEqual(resultOf(await run.finish(changed)), users)
+  })
+
+  it('if items that cannot be stored have the same data, whatever the state of their connections', async () => {
+    class Signer {
+      readonly #login: string
+      constructor(login: string) {
+        this.#login = login
+      }
+      get login(): string {
+        return this.#login
+      }
+    }
+    const over = (logins: readonly string[], uses: number) => () => {
+      const connection = Object.assign(new EventEmitter(), { uses })
+      const items = logins.map((login) => ({ signer: new Signer(login), connection }))
+      return step.map('label', items, ({ signer }) => signer.login)
+    }
+    assert.deepEqual(resultOf(await (await deployed(over(users, 1), over(users, 2))).finish(changed)), users)
+    await assertStops(await deployed(over(users, 1), over(users.with(0, 'zoe'), 1)), 'label')
   })
 
   it('after a step is removed from a loop, and skipped', async () => {

@@ -14,6 +14,8 @@ export interface Recorded {
   isOptional: boolean
   /** It is optional because a failure or a cancellation before it has been retried. */
   isCleanup: boolean
+  /** It is optional because an operator has retried the run with `skipUnasked`. Its item may then differ. */
+  isSkippable?: true
   /** It was asked for in reaction to a failure that has been retried, as in a `catch` block. */
   isReaction?: true
   /** A retry has dropped an earlier outcome, so the function may not get as far as its `reached` says. */
@@ -147,7 +149,11 @@ function afterRetry(
     }
   }
   markReactions(records.slice(from), retriedIds, undoneIds)
-  if (skipsUnasked) for (const record of records) record.isOptional = true
+  if (skipsUnasked)
+    for (const record of records) {
+      record.isOptional = true
+      record.isSkippable = true
+    }
   for (const record of records.slice(Math.min(from, firstOf(voidedIds)))) record.followsRetried = true
   const usedKeys = new Set<string>()
   const kept = records.flatMap((record) => {

@@ -6,8 +6,8 @@
  * after the same outcome, and together with as many of its name. An inserted step is no outcome in this sense: what follows
  * it has its anchor, the last outcome before it that both versions know.
  *
- * The same code is only checked for bodies, items and calls that have changed places. After a retry the function takes another
- * path than its cleanup did, so the records from that cleanup on are not compared.
+ * The same code is only checked for other items, and for bodies and calls that have changed places. After a retry the function
+ * takes another path than its cleanup did, so of the records from that cleanup on, only the items are compared.
  *
  * The function may have seen a wrong record by the time of a verdict. That is harmless, because verdicts come before it acts.
  */
@@ -97,6 +97,7 @@ export class RecordMatch {
   onTurn(steps: readonly PendingStep[]): void {
     for (const step of steps) {
       const { id, identity } = step
+      if (this.#hasOtherItem(step)) this.#doubt(identity, 'the function now has another item in its place')
       const entry = this.#comparable(id)
       if (entry !== undefined && this.#isAsRecorded(step, entry)) continue
       this.#compareHash(step, entry)
@@ -246,20 +247,23 @@ export class RecordMatch {
     return this.#followers.get(anchor) ?? new Map()
   }
 
-  /** A body or a call may change, but must not turn up under the count of another. Changed code must keep each item as it is. */
+  /** Whether the record of an item of `step.map` was made for another. A list may change although the code has not. */
+  #hasOtherItem({ id, location }: PendingStep): boolean {
+    const record = location.item === undefined ? undefined : this.#recorded.firstOf(id)
+    if (record === undefined || record.isSkippable === true) return false
+    const entry = record.entry as StepEntry
+    if (hasWholeItem(entry)) return entry.item !== location.item
+    return entry.hash !== undefined && entry.hash !== location.hash
+  }
+
+  /** A body or a call may change, but must not turn up under the count of another. */
   #compareHash(step: PendingStep, entry: StepEntry | undefined): void {
     if (entry === undefined && this.#reassigned.size === 0) return
-    const { id, identity, location } = step
+    const { identity, location } = step
     const isWhole = location.item !== undefined && (entry === undefined ? this.#hasWholeItems : hasWholeItem(entry))
     const hash = isWhole ? location.item : hashOfStep(step)
     const recorded = entry && hashOfEntry(entry)
     if (hash === undefined || hash === recorded) return
-    if (
-      isWhole &&
-      (this.#code === 'changed' || this.#code === 'older') &&
-      this.#recorded.firstOf(id)?.isOptional === false
-    )
-      return this.#doubt(identity, 'the function now has another item in its place')
     const key = hashKeyOf(identity, hash)
     const doubt = 'the steps or items of this name now come in another order'
     const other = this.#reassigned.get(key)

@@ -154,7 +154,7 @@ function fromFields(target: ResultClass, fields: object): object {
 }
 
 /** The own fields of an instance, and then the values of its getters. Internal fields begin with an underscore. */
-function fieldsOf(instance: object, withInternals: boolean): object {
+export function fieldsOf(instance: object, withInternals: boolean): object {
   const fields = new Map<string, unknown>()
   for (const name of [...Object.keys(instance), ...getterNamesOf(instance)]) {
     if (isRefusedName(name) || (name.startsWith('_') && !withInternals)) continue
@@ -175,11 +175,11 @@ function getterNamesOf(instance: object): string[] {
 
 const containerPrototypes = new Set<unknown>([null, Object.prototype, Array.prototype, Map.prototype, Set.prototype])
 
-function isContainer(value: unknown): boolean {
+export function isContainer(value: unknown): boolean {
   return typeof value === 'object' && value !== null && containerPrototypes.has(Object.getPrototypeOf(value))
 }
 
-function mapParts(container: object, convert: (part: unknown, step: string) => unknown): object {
+export function mapParts(container: object, convert: (part: unknown, step: string) => unknown): object {
   if (Array.isArray(container)) return Array.from(container, (item, index) => convert(item, `[${index}]`))
   if (container instanceof Set) return new Set(Array.from(container, (item) => convert(item, '.values()')))
   if (container instanceof Map)
@@ -188,12 +188,12 @@ function mapParts(container: object, convert: (part: unknown, step: string) => u
   return Object.fromEntries(fields.map(([name, item]) => [name, convert(item, `.${name}`)]))
 }
 
-function hasToJson(value: object): value is { toJSON(): unknown } {
+export function hasToJson(value: object): value is { toJSON(): unknown } {
   return typeof fieldOf(value, 'toJSON') === 'function'
 }
 
 /** Whether it is a promise, an iterator, a stream or a connection. Their fields are not their data. */
-function isLive(value: object): boolean {
+export function isLive(value: object): boolean {
   return ['then', 'next', 'getReader', 'emit'].some((method) => typeof fieldOf(value, method) === 'function')
 }
 

@@ -7,6 +7,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import { comparableForm } from '../../../base/codec/comparable-form.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
+import { dataOfItem } from './item-data.ts'
 import type { StepRequest } from './step-requests.ts'
 import { bodySourceKey, unhashedKey, type WithSource } from './step.ts'
 
@@ -42,8 +43,8 @@ export class StepLocations<Step extends Located> {
     const source = body[bodySourceKey] ?? body
     if (unhashedKey in source) return { after: this.after }
     if (!Array.isArray(source)) return { after: this.after, hash: hashOf(Function.prototype.toString.call(source)) }
-    const [hash, bytes] = [hashOf(itemTextOf(source[0])), attempt(() => unmarked(encode(source[0])))]
-    return { after: this.after, hash, item: bytes === undefined ? hash : hashOf(bytes) }
+    const [hash, bytes] = [hashOf(itemTextOf(source[0])), bytesOfItem(source[0])]
+    return { after: this.after, hash, item: bytes === undefined ? hash : hashOf(unmarked(bytes)) }
   }
 
   onAsked(step: Step): void {
@@ -88,7 +89,11 @@ export function hashKeyOf({ name }: StepIdentity, hash: number | undefined): str
   return `${hash} ${name.replace(/\.\d+$/, '')}`
 }
 
-/** An item's value, or its first plain fields. Older entries have only this, and an item that cannot be encoded has too. */
+function bytesOfItem(item: unknown): Uint8Array | undefined {
+  return attempt(() => encode(item)) ?? attempt(() => encode(dataOfItem(item)))
+}
+
+/** An item's value, or its first plain fields. Older entries have only this. */
 function itemTextOf(item: unknown): string {
   if (typeof item !== 'object' || item === null) return fieldTextOf(item)
   if (ArrayBuffer.isView(item)) return ''
