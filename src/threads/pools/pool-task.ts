@@ -7,6 +7,7 @@
  */
 import type { WantedOutput } from '../../platform/workers.ts'
 import type { PackedArguments } from '../sending/arguments.ts'
+import { copyOfArguments } from './argument-copy.ts'
 import type { TaskOptions } from './pool-options.ts'
 import { nothing } from './task-board.ts'
 
@@ -15,8 +16,8 @@ const timerMsMax = 2 ** 31 - 1
 
 export class PoolTask {
   readonly name: string
-  readonly values: readonly unknown[]
-  readonly options: TaskOptions
+  values: readonly unknown[]
+  options: TaskOptions
   /** The task's slot on the board; `nothing` before it is published and after its thread has finished it. */
   slot: number = nothing
   /**
@@ -30,6 +31,7 @@ export class PoolTask {
   /** If output is wanted, the last of the values is the port for it. */
   wanted: WantedOutput | undefined
   readonly #resolve: (value: unknown) => void
+  #hasOwnArguments = false
   #timer: NodeJS.Timeout | undefined
   #onAbort: (() => void) | undefined
 
@@ -38,6 +40,20 @@ export class PoolTask {
     this.values = values
     this.options = options
     this.#resolve = resolve
+  }
+
+  /**
+   * Call this before the caller gets control again, unless the arguments are in the task's slot by then.
+   * @throws CardumenError `cannot-travel`
+   */
+  copyArguments(): void {
+    if (this.#hasOwnArguments) return
+    this.#hasOwnArguments = true
+    const { values, options } = this
+    if (options.transfer === undefined && !values.some((value) => typeof value === 'object')) return
+    const copy = copyOfArguments({ values, transfer: options.transfer ?? [] })
+    this.values = copy.values
+    if (options.transfer !== undefined) this.options = { ...options, transfer: copy.transfer }
   }
 
   watch(onTimeout: () => void, onAbort: () => void): void {

@@ -100,6 +100,34 @@ describe('a pool', () => {
     assert.equal(moved.byteLength, 0)
   })
 
+  it('gives each task its arguments as they were at the call, whether it waits or not', async () => {
+    await using pool = new Pool(work, { threads: 1 })
+    const valueOf = (page: number) => ({
+      page,
+      parts: [new Map([[1, new Set([page])]]), new Date(page), Buffer.alloc(600, page), Float64Array.of(page)] as const,
+      error: Object.assign(new RangeError('failed'), { page }),
+    })
+    for (const options of [{}, {}, { onProgress: () => undefined }]) {
+      const tasks = Array.from({ length: 20 }, (_, page) => {
+        const value = valueOf(page)
+        const task = pool.with(options).run('same', value)
+        const [map, date, buffer, numbers] = value.parts
+        value.page = value.error.page = numbers[0] = buffer[0] = date.setTime(99)
+        map.get(1)?.clear()
+        return task
+      })
+      for (const [page, value] of (await Promise.all(tasks)).entries()) assert.deepEqual(value, valueOf(page))
+    }
+  })
+
+  it('moves a buffer at the call, with its views, although the task has to wait', async () => {
+    await using pool = new Pool(work, { threads: 1 })
+    const { buffer } = Uint8Array.of(1, 2, 3)
+    const task = pool.with({ transfer: [buffer] }).run('same', [Buffer.from(buffer, 1), new Uint8Array(buffer, 0, 1)])
+    assert.equal(buffer.byteLength, 0)
+    assert.deepEqual(await task, [Buffer.of(2, 3), Uint8Array.of(1)])
+  })
+
   it('hands shared things on as what they are, in both directions', async () => {
     await using pool = new Pool(work, { threads: 1 })
     const numbers = new SharedArray('int32', 4)

@@ -22,6 +22,7 @@ import { unpackError } from '../../base/codec/tagged.ts'
 import { isOnlyValues, packArguments, type PackedArguments, unpackArguments } from '../sending/arguments.ts'
 import { OutputReader } from '../sending/function-output.ts'
 import { deadlineOf } from '../waiting/wait-options.ts'
+import { copyOfArguments } from './argument-copy.ts'
 import { type PoolFunctions, proxyOf } from './pool-functions.ts'
 import type { FromThread } from './pool-messages.ts'
 import { type PoolOptions, type PoolSettings, settingsOf, type TaskOptions } from './pool-options.ts'
@@ -115,7 +116,7 @@ export class Pool implements AsyncDisposable {
   }
 
   /**
-   * Runs an exported function in a thread, with copies of the arguments (structured clone; SharedArrayBuffers are shared).
+   * Runs an exported function in a thread, with copies of the arguments as they are now (structured clone; SharedArrayBuffers are shared).
    * Rejects with the function's error, or with a `CardumenError` whose `executed` says whether the function may have run.
    */
   run(name: string, ...args: readonly unknown[]): Promise<unknown> {
@@ -176,9 +177,18 @@ export class Pool implements AsyncDisposable {
   }
 
   #submit(name: string, args: readonly unknown[], options: TaskOptions): Promise<unknown> {
-    if (options.onProgress === undefined) return iterable(this.#enqueue(name, args, options))
-    const { result } = this.#withOutput(name, args, options, 'progress')
-    return iterable(result.then((value) => (this.#generators.has(name) ? this.#generator(name, args, options) : value)))
+    const hasProgress = options.onProgress !== undefined
+    return iterable(hasProgress ? this.#withProgress(name, args, options) : this.#enqueue(name, args, options))
+  }
+
+  /** If the function turns out to be a generator, a second task needs the arguments. */
+  async #withProgress(name: string, args: readonly unknown[], given: TaskOptions): Promise<unknown> {
+    const refusal = this.#refusalOf({ name, options: given, wanted: 'progress' })
+    if (refusal !== undefined) throw refusal
+    const { values, transfer } = copyOfArguments({ values: args, transfer: given.transfer ?? [] })
+    const options = { ...given, transfer }
+    const value = await this.#withOutput(name, values, options, 'progress').result
+    return this.#generators.has(name) ? this.#generator(name, values, options) : value
   }
 
   async *#generator(name: string, args: readonly unknown[], options: TaskOptions): AsyncGenerator<unknown, unknown> {
@@ -211,17 +221,22 @@ export class Pool implements AsyncDisposable {
       task.wanted = wanted
       const refusal = this.#refusalOf(task)
       if (refusal !== undefined) return reject(refusal)
+      const functions = this.#freeSlots.length > 0 && this.#backlog.size === 0 ? this.#functions : undefined
+      if (functions === undefined || this.#generators.has(name)) task.copyArguments()
       if (this.#unfinished++ === 0) this.#onFirst()
       if (options !== noOptions) this.#watchEnd(task)
-      if (this.#functions === undefined || this.#freeSlots.length === 0 || this.#backlog.size > 0)
-        this.#backlog.add(task)
-      else this.#publish(task, this.#functions)
+      if (functions === undefined) this.#backlog.add(task)
+      else this.#publish(task, functions)
       if (this.#roster.size < this.#settings.threadsMax) this.#roster.grow()
     })
   }
 
   /** Undefined if the pool can accept the task. */
-  #refusalOf({ name, wanted, options: { signal } }: PoolTask): CardumenError | undefined {
+  #refusalOf({
+    name,
+    wanted,
+    options: { signal },
+  }: Pick<PoolTask, 'name' | 'wanted' | 'options'>): CardumenError | undefined {
     const { name: pool, queueMax, threadsMax, concurrency } = this.#settings
     if (wanted === 'items' ? !this.#startsStreams : this.#isClosed)
       return new CardumenError('closed', `The pool "${pool}" is closed.`)
@@ -279,7 +294,12 @@ export class Pool implements AsyncDisposable {
     const packed = packArguments(task.values, { transfer })
     if (transfer.length === 0 && isOnlyValues(packed) && writeSerialized(this.#board, slot, packed.values)) return
     writeNothing(this.#board, slot)
-    task.packed = packed
+    // The message may be sent later, or once more if its thread dies.
+    task.copyArguments()
+    const { values, options } = task
+    task.packed = isOnlyValues(packed)
+      ? { ...packed, values }
+      : packArguments(values, { transfer: options.transfer ?? [] })
   }
 
   #publishBacklog(): void {
