@@ -10,7 +10,7 @@
  * `timed`, and `cancel` by `cancelling`.
  */
 import { CardumenError } from '../base/cardumen-error.ts'
-import { decode, encode } from '../base/codec/codec.ts'
+import { decode, encodeOwn } from '../base/codec/codec.ts'
 import type {
   Arrival,
   AttemptLimit,
@@ -66,7 +66,7 @@ const frequent = [{ kind: 'begun' }, { kind: 'recorded' }] as const
 const frequentBytes = new Map<string, Uint8Array>(frequent.map(({ kind }, index) => [kind, Uint8Array.of(index)]))
 
 export function encodeMessage(message: ToReplayer | FromReplayer): Uint8Array {
-  return frequentBytes.get(message.kind) ?? encode(message)
+  return frequentBytes.get(message.kind) ?? encodeOwn(message)
 }
 
 export function decodeMessage(bytes: Uint8Array): unknown {
@@ -108,7 +108,7 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
   ]
   while (args.at(-1) === undefined) args.pop()
   const job: JobRequest = terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
-  return encode(traceContext === undefined ? job : [moduleUrl, functionName, args, terms, traceContext])
+  return encodeOwn(traceContext === undefined ? job : [moduleUrl, functionName, args, terms, traceContext])
 }
 
 function bit(value: number, isSet: boolean | undefined): number {
@@ -173,7 +173,7 @@ export function outcomeOfCancellation(
   remark?: string,
   limit?: AttemptLimit,
 ): Outcome {
-  const value = encode(cancellationOf(key, reason, remark, limit))
+  const value = encodeOwn(cancellationOf(key, reason, remark, limit))
   return { kind: reason === 'cancelled' ? 'cancelled' : 'failed', entries: [], value }
 }
 

@@ -6,7 +6,7 @@
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { asError, messageOf } from '../base/thrown.ts'
 import { isErrorCode } from '../base/error-codes.ts'
-import { encode } from '../base/codec/codec.ts'
+import { encodeOwn } from '../base/codec/codec.ts'
 import type { FoundCode } from './project.ts'
 import type { RunningJob } from './running-job.ts'
 import type { JobFailure, JobReply } from './workers.ts'
@@ -20,7 +20,7 @@ export interface Answer {
 export function okAnswer(value: unknown, found?: FoundCode): Answer {
   try {
     const reply: JobReply = found === undefined ? [0, value] : [0, value, found]
-    return { status: 'ok', reply: encode(reply) }
+    return { status: 'ok', reply: encodeOwn(reply) }
   } catch (error) {
     const message = isCardumenError(error) ? `The result: ${error.message.replace('$[1]', '$')}` : messageOf(error)
     return failed({ code: 'cannot-travel', executed: 'yes', message })
@@ -28,11 +28,11 @@ export function okAnswer(value: unknown, found?: FoundCode): Answer {
 }
 
 export function generatorAnswer(): Answer {
-  return { status: 'ok', reply: encode([2] satisfies JobReply) }
+  return { status: 'ok', reply: encodeOwn([2] satisfies JobReply) }
 }
 
 export function unexpectedAnswer(found: FoundCode): Answer {
-  return { status: 'failed', reply: encode([3, undefined, found] satisfies JobReply) }
+  return { status: 'failed', reply: encodeOwn([3, undefined, found] satisfies JobReply) }
 }
 
 export function thrownAnswer(thrown: unknown, job: RunningJob, found?: FoundCode): Answer {
@@ -65,7 +65,7 @@ function failed(failure: JobFailure, found?: FoundCode): Answer {
 }
 
 export function encodeFailure(failure: JobFailure, found?: FoundCode): Uint8Array {
-  return encode((found === undefined ? [1, failure] : [1, failure, found]) satisfies JobReply)
+  return encodeOwn((found === undefined ? [1, failure] : [1, failure, found]) satisfies JobReply)
 }
 
 /** The error for the job's caller. The failure comes from another member, so its fields are checked. */

@@ -2,7 +2,7 @@
  * The layouts of a service's row, in MessagePack: `[format, object]` and `[format, ...fields]`. Within a format, fields
  * may be added but never renamed or moved.
  */
-import { decode, encode } from '../base/codec/codec.ts'
+import { decode, encodeOwn } from '../base/codec/codec.ts'
 import { attempt } from '../base/thrown.ts'
 import { malformed, rowFormat, unreadableRow } from '../kernel/engine-rows.ts'
 import type { Schema } from '../kernel/schemas.ts'
@@ -11,11 +11,11 @@ import type { Entry } from '../platform/engine.ts'
 export type Row = Pick<Entry, 'key' | 'value'>
 
 export function encodeRow(content: object): Uint8Array {
-  return encode([rowFormat, content])
+  return encodeOwn([rowFormat, content])
 }
 
 export function encodeFields(fields: readonly unknown[]): Uint8Array {
-  return encode([rowFormat, ...fields])
+  return encodeOwn([rowFormat, ...fields])
 }
 
 /** @throws CardumenError `state-damaged`, `state-newer`. */

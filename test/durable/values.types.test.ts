@@ -46,7 +46,8 @@ await work.bad({ done() {} })
 
 declare const price: { toJSON(): string; round(): number }
 const prices = system.open(defineWork('prices', { get: () => price, set: (given: typeof price) => given.round() }))
-await step('converted', () => ({ rows: [{ price }] }))
+await step('listed', () => ({ rows: [{ price }] }))
+// oxlint-disable-next-line typescript/no-deprecated -- only steps may return a listed class
 await prices.get()
-// oxlint-disable-next-line typescript/no-deprecated -- only results are converted
+// oxlint-disable-next-line typescript/no-deprecated -- it must be marked
 await prices.set(price)

@@ -84,6 +84,34 @@ test('every sendable value arrives equal', async () => {
   await fc.assert(fc.property(sendable, (value) => assert.deepStrictEqual(decode(encode(value)), value)))
 })
 
+test('an array arrives with its fields, also if it has holes', async () => {
+  const match = /(?<id>\d+)/d.exec('ticket 42')
+  const arrived = decode(encode(match)) as RegExpExecArray
+  assert.deepEqual([arrived.index, arrived.groups?.['id'], arrived.indices?.groups?.['id']], [7, '42', [7, 9]])
+  await fc.assert(
+    fc.property(fc.sparseArray(fc.integer(), { maxLength: 20 }), sendable, (items, total) => {
+      const expected = Object.assign([...items], { total })
+      assert.deepStrictEqual(decode(encode(Object.assign(items, { total }))), expected)
+    }),
+  )
+})
+
+test('a field that would be lost is refused, and named', () => {
+  const builtIns = [new Map(), new Set(), new Date(0), /a/, new URL('https://a.test'), new ArrayBuffer(1)]
+  const views = [Buffer.alloc(2), new Uint8Array(5_000), Float64Array.of(Number.NaN)]
+  for (const value of [...builtIns, ...views, Temporal.PlainDate.from('2030-01-01')])
+    assert.throws(() => encode({ value: Object.assign(value, { total: 1 }) }), { message: /\$\.value .* field total/ })
+  for (const value of [{}, [], new Map(), Buffer.alloc(2)])
+    assert.throws(() => encode([Object.assign(value, { [Symbol('gt')]: 1 })]), { message: /\$\[0\] .*Symbol\(gt\)/ })
+  assert.throws(() => encode(Object.assign([], { map: 1 })), { message: /may not have the field map/ })
+  class Digest extends Uint8Array {
+    get text(): string {
+      return this.toHex()
+    }
+  }
+  assert.throws(() => encode(new Digest(1)), { message: /instance of Digest/ })
+})
+
 const zoned = fc
   .tuple(
     fc.bigInt({ min: -(10n ** 20n), max: 10n ** 20n }),

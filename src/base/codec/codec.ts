@@ -2,7 +2,7 @@
  * The codec for arguments and results: converts values to bytes and back.
  *
  * JSON values, undefined, Date, bytes and 64-bit bigints are encoded as plain MessagePack. Any other value uses a second
- * form, `tagged.ts`: one that contains a Map, Set, Error, URL, RegExp, a value of Temporal, another typed array, a large bigint or an
+ * form, `tagged.ts`: one that contains a Map, Set, Error, URL, RegExp, a value of Temporal, an array with fields, another typed array, a large bigint or an
  * instance of a registered class, or something that msgpackr writes wrongly (an object with over 65,535 fields, long text that was cut
  * inside an emoji). That form begins with 0xc1, a byte that MessagePack never uses. msgpackr's own extensions are not
  * used: their registry is global, so ours would change how a user's program reads its own data.
@@ -32,8 +32,17 @@ let target: { readonly buffer: Uint8Array; readonly memory: ArrayBufferLike; rea
  * @throws CardumenError `cannot-travel`, with the path of the culprit, such as `$.items[3].callback`.
  */
 export function encode(value: unknown): Uint8Array {
+  return encodeValue(value, false)
+}
+
+/** A faster `encode` for frequent rows and messages, in which a program's values are bytes already. */
+export function encodeOwn(value: unknown): Uint8Array {
+  return encodeValue(value, true)
+}
+
+function encodeValue(value: unknown, isOwn: boolean): Uint8Array {
   try {
-    const small = writeSmallValue(value)
+    const small = writeSmallValue(value, isOwn)
     if (small !== undefined) return small
     const { buffers: buffersBefore, bareInstances: instancesBefore } = met
     const kind = kindOf(value, 0)

@@ -21,7 +21,10 @@ describe('the writer of small values', () => {
       ]),
       [-0, null, undefined, true, false, {}, [], { a: undefined, ñ: [1] }],
     ]
-    assert.deepEqual(values.map(writeSmallValue), values.map(packed))
+    assert.deepEqual(
+      values.map((value) => writeSmallValue(value)),
+      values.map(packed),
+    )
   })
 
   it('agrees with msgpackr or gives up, for any value and however little room is left', async () => {

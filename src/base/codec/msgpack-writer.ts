@@ -6,6 +6,7 @@
  * This writer gives up at anything else, such as a long array or a Date, and leaves all refusals to `codec.ts`.
  */
 import { bufferPrototype } from './buffer-marks.ts'
+import { extraKeyOf, fieldNamesOfArray, symbolKeyOf } from './extra-fields.ts'
 import { isRefusedName } from './sendable.ts'
 
 declare class TextEncoder {
@@ -29,9 +30,13 @@ let view = new DataView(memory)
 let used = 0
 /** A getter of the value may encode another. */
 let isWriting = false
+let mayHaveExtraFields = true
 
-/** Undefined if the value is not small and plain. Results share their memory, which is never written to again. */
-export function writeSmallValue(value: unknown): Uint8Array | undefined {
+/**
+ * Undefined if the value is not small and plain. Results share their memory, which is never written to again.
+ * @param isOwn - Cardumen has built all its objects, so they need no search for extra fields.
+ */
+export function writeSmallValue(value: unknown, isOwn = false): Uint8Array | undefined {
   if (isWriting) return undefined
   // The slab is empty if the owner of a result has transferred its memory.
   if (used + valueBytesMax + headBytesMax > slab.length) {
@@ -41,6 +46,7 @@ export function writeSmallValue(value: unknown): Uint8Array | undefined {
     used = 0
   }
   isWriting = true
+  mayHaveExtraFields = !isOwn
   try {
     const end = writeValue(value, used, nestingMax)
     if (end === givenUp) return undefined
@@ -62,10 +68,21 @@ function writeValue(value: unknown, at: number, depth: number): number {
   if (value === undefined) return writeU16(0xd4, 0, at)
   if (typeof value !== 'object' || depth === 0) return givenUp
   const prototype: unknown = Object.getPrototypeOf(value)
+  if (mayHaveExtraFields && isUnfit(value, prototype)) return givenUp
   if (prototype === Array.prototype) return writeArray(value as readonly unknown[], at, depth - 1)
   if (prototype === Object.prototype) return writeFields(value as Record<string, unknown>, at, depth - 1)
   if (prototype === bufferPrototype) return writeBuffer(value as Uint8Array, at)
   return prototype === Uint8Array.prototype ? writeBytes(value as Uint8Array, at) : givenUp
+}
+
+/** Whether it has fields that this writer would drop. What is too long is not searched. */
+function isUnfit(value: object, prototype: unknown): boolean {
+  if (prototype === Object.prototype) return symbolKeyOf(value) !== undefined
+  if (prototype === Array.prototype) {
+    const items = value as readonly unknown[]
+    return items.length > shortArrayItemsMax || symbolKeyOf(items) !== undefined || fieldNamesOfArray(items).length > 0
+  }
+  return !(value instanceof Uint8Array) || value.length > valueBytesMax || extraKeyOf(value) !== undefined
 }
 
 function writeText(text: string, at: number): number {

@@ -1,6 +1,9 @@
 /** Equality of values that have been through the codec. */
 import { equalBytes } from '../bytes.ts'
 import { encode } from './codec.ts'
+import { fieldNamesOfArray } from './extra-fields.ts'
+
+const fieldsMark = Symbol('fields')
 
 /** Compares decoded values. The order of an object's fields does not count, nor do an error's stack and further fields. */
 export function isSameValue(left: unknown, right: unknown): boolean {
@@ -14,7 +17,10 @@ export function isSameValue(left: unknown, right: unknown): boolean {
 }
 
 function partsOf(value: object): readonly unknown[] {
-  if (Array.isArray(value)) return value
+  if (Array.isArray(value)) {
+    const fields = fieldNamesOfArray(value).map((name) => [name, Reflect.get(value, name) as unknown])
+    return fields.length === 0 ? value : [...(value as unknown[]), fieldsMark, Object.fromEntries(fields)]
+  }
   if (value instanceof Map || value instanceof Set) return [...value]
   if (value instanceof Error) return [value.name, value.message, (value as { code?: unknown }).code, value.cause]
   if (Object.getPrototypeOf(value) !== Object.prototype) return [encode(value)]

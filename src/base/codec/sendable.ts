@@ -6,6 +6,7 @@
  */
 import { isBareInstance } from './bare-instances.ts'
 import { bufferPrototype } from './buffer-marks.ts'
+import { extraKeyOf, fieldNamesOfArray, symbolKeyOf } from './extra-fields.ts'
 import { isError } from '../thrown.ts'
 import { registeredClassOf } from './registered-classes.ts'
 import { abridged } from '../text.ts'
@@ -20,6 +21,11 @@ export function isRefusedName(name: string): boolean {
   return name === '__proto__' || name === 'constructor'
 }
 
+/** Such a field would hide a method of its array, or look like an item. */
+export function isRefusedInArray(name: string): boolean {
+  return name in Array.prototype || /^\d+$/.test(name)
+}
+
 /** The most fields that msgpackr writes for one object; a larger one is sent in the tagged form. */
 export const plainFieldsMax = 65_535
 /** Up to this length, msgpackr keeps lone surrogates; in longer text it replaces them. */
@@ -30,8 +36,8 @@ export function isCutText(text: string): boolean {
   return text.length > keptCharactersMax && !text.isWellFormed()
 }
 
-/** Counts the Buffers and bare instances that checks and conversions have passed, so that `encode` need not search values that have none. */
-export const met = { buffers: 0, bareInstances: 0 }
+/** Counts the Buffers, bare instances and arrays with fields that checks and conversions have passed, so that `encode` need not search values that have none. */
+export const met = { buffers: 0, bareInstances: 0, arraysWithFields: 0 }
 
 declare const URL: { readonly prototype: object; new (href: string): object }
 
@@ -81,10 +87,11 @@ export function kindOf(value: unknown, depth: number): Kind {
 
 function kindOfObject(value: object, depth: number): Kind {
   const prototype: unknown = Object.getPrototypeOf(value)
-  if (depth >= depthMax) return isLeaf(value, prototype) ? 'plain' : 'refused'
+  if (depth >= depthMax && !isLeaf(value, prototype)) return 'refused'
   if (prototype === Object.prototype || prototype === null)
     return kindOfFields(value as Record<string, unknown>, depth + 1)
-  if (prototype === Array.prototype) return kindOfItems(value as readonly unknown[], depth + 1)
+  if (prototype === Array.prototype) return kindOfArray(value as readonly unknown[], depth + 1)
+  if (isBuiltIn(value, prototype) && (extraKeyOf(value) !== undefined || isViewWithMethods(value))) return 'refused'
   if (isLeaf(value, prototype)) return 'plain'
   if (prototype === Map.prototype) return tagging(kindOfEntries(value as ReadonlyMap<unknown, unknown>, depth + 1))
   if (prototype === Set.prototype) return tagging(kindOfItems([...(value as ReadonlySet<unknown>)], depth + 1))
@@ -93,7 +100,25 @@ function kindOfObject(value: object, depth: number): Kind {
   if (registeredClassOf(value) !== undefined) return 'tagged'
   if (!isBareInstance(value)) return 'refused'
   met.bareInstances++
-  return Array.isArray(value) ? kindOfItems(value, depth + 1) : kindOfFields({ ...value }, depth + 1)
+  return Array.isArray(value) ? kindOfArray(value, depth + 1) : kindOfFields({ ...value }, depth + 1)
+}
+
+/** Whether it is sent without any fields of its own. */
+function isBuiltIn(value: object, prototype: unknown): boolean {
+  if (ArrayBuffer.isView(value) || isUrl(value) || isRegExp(value)) return true
+  // oxlint-disable-next-line no-restricted-globals -- a Date is a sendable value; nothing here reads a clock
+  if (prototype === Date.prototype || prototype === ArrayBuffer.prototype) return true
+  return prototype === Map.prototype || prototype === Set.prototype || temporalTypeOf(value) !== undefined
+}
+
+/** Whether it is a typed array of a subclass that adds something. It would arrive with the built-in class. */
+function isViewWithMethods(value: object): boolean {
+  let prototype = ArrayBuffer.isView(value) ? Reflect.getPrototypeOf(value) : null
+  while (prototype !== null && prototype !== bufferPrototype && !Object.hasOwn(prototype, 'BYTES_PER_ELEMENT')) {
+    if (Reflect.ownKeys(prototype).some((key) => key !== 'constructor')) return true
+    prototype = Reflect.getPrototypeOf(prototype)
+  }
+  return false
 }
 
 /** Whether the object cannot contain other values; MessagePack also treats it as a single value. */
@@ -104,6 +129,7 @@ function isLeaf(value: object, prototype: unknown): boolean {
 }
 
 function kindOfFields(fields: Record<string, unknown>, depth: number): Kind {
+  if (symbolKeyOf(fields) !== undefined) return 'refused'
   let kind: Kind = 'plain'
   let count = 0
   for (const key in fields) {
@@ -115,6 +141,17 @@ function kindOfFields(fields: Record<string, unknown>, depth: number): Kind {
     count++
   }
   return count > plainFieldsMax ? 'tagged' : kind
+}
+
+function kindOfArray(array: readonly unknown[], depth: number): Kind {
+  const kind = kindOfItems(array, depth)
+  if (kind === 'refused' || symbolKeyOf(array) !== undefined) return 'refused'
+  const names = fieldNamesOfArray(array)
+  if (names.length === 0) return kind
+  met.arraysWithFields++
+  const isRefused = (name: string): boolean =>
+    isRefusedInArray(name) || kindOf(Reflect.get(array, name), depth) === 'refused'
+  return names.some(isRefused) ? 'refused' : 'tagged'
 }
 
 function kindOfItems(items: readonly unknown[], depth: number): Kind {
@@ -164,13 +201,28 @@ export function findCulprit(value: unknown, path: string, depth: number): Culpri
     const culprit = findCulprit(part, path + step, depth + 1)
     if (culprit !== undefined) return culprit
   }
-  return { path, reason: reasonOf(value) }
+  return { path, reason: lostFieldIn(value) ?? reasonOf(value) }
+}
+
+/** Says which field of the object itself cannot be sent, whatever its value. */
+export function lostFieldIn(value: object): string | undefined {
+  if (isBuiltIn(value, Object.getPrototypeOf(value))) {
+    const key = extraKeyOf(value)
+    return key === undefined ? undefined : `${reasonOf(value)} with the field ${String(key)}, which would be lost`
+  }
+  const name = Array.isArray(value) ? fieldNamesOfArray(value).find(isRefusedInArray) : undefined
+  if (name !== undefined) return `an array may not have the field ${name}`
+  const prototype: unknown = Object.getPrototypeOf(value)
+  const isData = prototype === Object.prototype || prototype === Array.prototype || prototype === null
+  const symbol = isData ? symbolKeyOf(value) : undefined
+  return symbol === undefined ? undefined : `it has a field with the key ${String(symbol)}, which would be lost`
 }
 
 function* partsOf(value: object): Generator<readonly [string, unknown]> {
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === Array.prototype || (Array.isArray(value) && isBareInstance(value))) {
     for (const [index, item] of Array.from(value as readonly unknown[]).entries()) yield [`[${index}]`, item]
+    for (const name of fieldNamesOfArray(value as readonly unknown[])) yield [`.${name}`, Reflect.get(value, name)]
   } else if (prototype === Set.prototype) {
     for (const item of value as ReadonlySet<unknown>) yield ['.values()', item]
   } else if (prototype === Map.prototype) {

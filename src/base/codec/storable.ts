@@ -42,7 +42,7 @@ export type PartOf<Value> =
 /** With its defaults, as the type of `this`, it lets an overload match only if `Value` cannot be stored. */
 export type IfUnstorable<Value, Then = unknown, Else = never> = [Unstorable<Value>] extends [never] ? Else : Then
 
-/** Like `IfUnstorable`, for the result of a step or a run, where `toJSON` is honoured. */
+/** Like `IfUnstorable`, for the result of a step. A class with `toJSON` passes, since its work may list it. */
 export type IfUnstorableResult<Value, Then = unknown, Else = never> = [
   Unstorable<Value, [], { toJSON(): unknown }>,
 ] extends [never]

@@ -23,12 +23,14 @@ import {
   withoutStack,
 } from '../thrown.ts'
 import { stackReceived, stackToSend } from '../error-stacks.ts'
+import { fieldNamesOfArray } from './extra-fields.ts'
 import { isFlood } from './hash-flood.ts'
 import { registeredClassOf, registeredClassOfTag } from './registered-classes.ts'
 import {
   bigintDigitsMax,
   depthMax,
   isCutText,
+  isRefusedInArray,
   isRefusedName,
   isTypedArray,
   keptCharactersMax,
@@ -62,6 +64,8 @@ const tagOf = {
   regExp: 11,
   /** `[12, type, …parts]`: a value of Temporal. */
   temporal: 12,
+  /** `[13, length, …items, key, value, …]`: an array with fields beside its items. */
+  arrayWithFields: 13,
 } as const
 
 export const fieldsTag: number = tagOf.fields
@@ -92,8 +96,11 @@ export function tagged(value: unknown, room?: Room): unknown {
   if (typeof value !== 'object' || value === null) return value
   const inside = room && { ...room, depth: room.depth - 1 }
   if (Array.isArray(value)) {
-    const items: unknown[] = [tagOf.array]
+    // An error keeps the items even if the fields could not be sent.
+    const names = room === undefined ? fieldNamesOfArray(value) : []
+    const items: unknown[] = names.length === 0 ? [tagOf.array] : [tagOf.arrayWithFields, value.length]
     for (const item of value) items.push(tagged(item, inside))
+    for (const name of names) items.push(tagged(name), tagged(Reflect.get(value, name)))
     return items
   }
   const part = (each: unknown): unknown => tagged(each, inside)
@@ -144,6 +151,8 @@ export function untagged(value: unknown, depth = 0): unknown {
   switch (items[0]) {
     case tagOf.array:
       return items.slice(1).map((item) => untagged(item, depth + 1))
+    case tagOf.arrayWithFields:
+      return untaggedArrayWithFields(items, depth + 1)
     case tagOf.map:
       return untaggedMap(items, depth + 1)
     case tagOf.set:
@@ -188,6 +197,18 @@ function untaggedObject(items: readonly unknown[], depth: number): object {
     fields[key] = untagged(items[index + 1], depth)
   }
   return fields
+}
+
+function untaggedArrayWithFields(items: readonly unknown[], depth: number): unknown[] {
+  const [, length] = items
+  if (typeof length !== 'number' || !Number.isInteger(length) || length < 0 || length > items.length - 2)
+    throw malformed('an array with a wrong length')
+  const fields = untaggedObject([tagOf.fields, ...items.slice(2 + length)], depth)
+  if (Object.keys(fields).some(isRefusedInArray)) throw malformed('a field with a forbidden name')
+  return Object.assign(
+    items.slice(2, 2 + length).map((item) => untagged(item, depth)),
+    fields,
+  )
 }
 
 function untaggedFields(fields: Record<string, unknown>, depth: number): object {

@@ -1,5 +1,5 @@
 /** The values of the store's own rows: `[format, object]` in MessagePack. Inputs, details and parts are stored as given. */
-import { decode, encode } from '../../base/codec/codec.ts'
+import { decode, encodeOwn } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
 import type { Candidate } from '../claims/lines.ts'
 import { type QueueState, unchangedQueue } from '../claims/queue-state.ts'
@@ -36,7 +36,7 @@ export interface WorkerRow extends Scope {
 export const emptyRow: Uint8Array = encodeRow({})
 
 export function encodeRow(content: object): Uint8Array {
-  return encode([format, content])
+  return encodeOwn([format, content])
 }
 
 /** Undefined for a row that is absent, damaged or of a later format. */

@@ -9,7 +9,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { isUrl } from '../../base/codec/sendable.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { packArguments } from '../sending/arguments.ts'
-import { isPlain } from '../sending/sendable-check.ts'
+import { isPlain, lostKeyOf } from '../sending/sendable-check.ts'
 import { isShareable } from '../sending/shareable.ts'
 
 type ViewClass = new (buffer: ArrayBuffer, offset: number, length: number) => object
@@ -69,7 +69,7 @@ class Copier {
     if (typeof value !== 'object' || value === null) return value
     const known = this.#copies.get(value)
     if (known !== undefined) return known
-    if (types.isProxy(value) || isShareable(value)) return value
+    if (types.isProxy(value) || isShareable(value) || lostKeyOf(value) !== undefined) return value
     if (Array.isArray(value)) return this.#withFields(value, new Array<unknown>(value.length), Object.keys(value))
     if (isPlain(value)) return this.#withFields(value, {}, Object.keys(value))
     if (types.isNativeError(value) && !(value instanceof DOMException)) {

@@ -7,6 +7,7 @@
  */
 import { types } from 'node:util'
 import { MessagePort } from 'node:worker_threads'
+import { extraKeyOf, symbolKeyOf } from '../../base/codec/extra-fields.ts'
 import { isUrl } from '../../base/codec/sendable.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
@@ -59,6 +60,8 @@ export class SendableCheck {
     if (typeof value !== 'object' || value === null || this.#seen.has(value)) return
     if (depth > depthMax) return this.#refuse(path, `nested more than ${depthMax} deep`)
     this.#seen.add(value)
+    const lostKey = lostKeyOf(value)
+    if (lostKey !== undefined) this.#refuse(`${path}[${String(lostKey)}]`, 'a field', lostFieldHint)
     if (Buffer.isBuffer(value)) this.buffers.push(value)
     if (isShareable(value) || (isRebuilt(value) && this.#errorDepth === 0)) this.needsPlaceholders = true
     else if (!this.#isLeaf(value, path)) this.#inside(value, path, depth + 1)
@@ -112,6 +115,15 @@ export class SendableCheck {
       hint === undefined ? {} : { hint },
     )
   }
+}
+
+const lostFieldHint = 'Only plain objects and arrays keep their fields, and none under a symbol.'
+
+/** A field that structured clone would drop. */
+export function lostKeyOf(value: object): string | symbol | undefined {
+  if (types.isProxy(value) || types.isBoxedPrimitive(value) || isShareable(value)) return undefined
+  if (Array.isArray(value) || isPlain(value)) return symbolKeyOf(value)
+  return isData(value) || types.isMap(value) || types.isSet(value) || isRebuilt(value) ? extraKeyOf(value) : undefined
 }
 
 /** Hint for errors about shared memory that would go to another process. */

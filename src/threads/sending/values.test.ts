@@ -35,3 +35,9 @@ test('a value of Temporal comes back from a pool and a queue', async () => {
   for (const arrived of [await pool.run('same', dated), await queue.takeAsync()])
     assert.equal((arrived as typeof dated).days[0]?.add({ days: 1 }).toString(), '2030-01-03')
 })
+
+test('a field that structured clone would drop is refused', async () => {
+  await using pool = new Pool(work, { threads: 1 })
+  for (const each of [Object.assign(new Map(), { total: 1 }), { [Symbol('gt')]: 1 }])
+    await assert.rejects(pool.run('same', each), { code: 'cannot-travel' })
+})

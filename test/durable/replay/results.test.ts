@@ -46,9 +46,25 @@ function roundTrip<Result>(given: Result, classes?: RunValues['classes']): [Resu
 }
 
 describe('the copy of a result', () => {
-  it('honours toJSON, except for what the codec knows', () => {
+  it('refuses an unlisted instance with toJSON, and gives no text in its place', () => {
     const known = { at: new Date(0), file: Buffer.from('a') }
-    assert.deepEqual(roundTrip({ known, price: new Decimal('5') }), [{ known, price: '5' }, undefined])
+    const [copy, code] = roundTrip({ known, price: new Decimal('5') })
+    assert.deepEqual([copy.known, code], [known, 'cannot-travel'])
+    assert.throws(() => copy.price.digits, { code: 'cannot-travel' })
+  })
+
+  it('refuses even a listed instance in the result of a run', () => {
+    const values = new RunValues(1_000)
+    values.classes = { Decimal, Answer }
+    for (const result of [new Decimal('5'), new Answer()])
+      assert.equal(values.ofRun(result, 'a').error?.code, 'cannot-travel')
+  })
+
+  it('keeps the fields of an array beside a listed class, and refuses other extra fields', () => {
+    const page = Object.assign([new Decimal('5')], { total: new Decimal('9') })
+    assert.deepEqual(roundTrip(page, { Decimal }), [page, undefined])
+    for (const given of [Object.assign(new Map(), { total: 1 }), { [Symbol('gt')]: 1 }])
+      assert.equal(roundTrip(given, { Decimal })[1], 'cannot-travel')
   })
 
   it('keeps listed classes, and takes no data for one', () => {
@@ -126,7 +142,7 @@ describe('a result that cannot be stored', () => {
       async listed() {
         const price = await step('price', () => new Decimal('5'))
         await step.sleep('rest', 1_000)
-        return [price instanceof Decimal, price]
+        return [price instanceof Decimal, price.digits]
       },
     },
     { classes: { Decimal } },

@@ -28,12 +28,14 @@ export function dataOfItem(item: unknown): unknown {
   }
 
   const dataOfObject = (value: object, isInInstance: boolean): unknown => {
+    // Stored hashes cover only the items of an array.
+    if (Array.isArray(value)) return Array.from(value, (part) => dataOf(part, isInInstance))
     if (isContainer(value) || isBareInstance(value)) return mapParts(value, (part) => dataOf(part, isInInstance))
     if (kindOf(value, 0) !== 'refused') return value
     if (isLive(value)) return undefined
     if (hasToJson(value)) return dataOf(value.toJSON(), true)
     if (isInInstance) return undefined
-    const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set
+    const isCollection = value instanceof Map || value instanceof Set
     return mapParts(isCollection ? value : publicFieldsOf(value), (part) => dataOf(part, true))
   }
 

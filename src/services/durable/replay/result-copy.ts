@@ -1,7 +1,15 @@
 /** Turns a result that the codec refuses into plain data, and that data back into a result. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { isBareInstance } from '../../../base/codec/bare-instances.ts'
-import { depthMax, findCulprit, isRefusedName, kindOf } from '../../../base/codec/sendable.ts'
+import { fieldNamesOfArray } from '../../../base/codec/extra-fields.ts'
+import {
+  depthMax,
+  findCulprit,
+  isRefusedInArray,
+  isRefusedName,
+  kindOf,
+  lostFieldIn,
+} from '../../../base/codec/sendable.ts'
 import { attempt, fieldOf, messageOf } from '../../../base/thrown.ts'
 import { defineField } from './error-copy.ts'
 
@@ -42,14 +50,14 @@ export class ResultCopy {
   problem: string | undefined
   hasWrappers = false
   readonly #classes: ResultClasses
-  readonly #keepsClasses: boolean
+  readonly #usesWrappers: boolean
   readonly #ancestors = new Set<object>()
   #salvagedCount = 0
 
-  /** @param keepsClasses - false if the readers of the copy know nothing of wrappers. */
-  constructor(result: unknown, classes: ResultClasses, keepsClasses: boolean) {
+  /** @param usesWrappers - false if the readers of the copy know nothing of wrappers. */
+  constructor(result: unknown, classes: ResultClasses, usesWrappers: boolean) {
     this.#classes = classes
-    this.#keepsClasses = keepsClasses
+    this.#usesWrappers = usesWrappers
     this.value = this.#copy(result, '$')
   }
 
@@ -75,7 +83,7 @@ export class ResultCopy {
     if (!isData && kindOf(value, 0) !== 'refused') return value
     const prototype: unknown = Object.getPrototypeOf(value)
     const listed = Object.entries(this.#classes).find(([, each]) => each.prototype === prototype)
-    if (hasToJson(value)) return this.#copyJson(value.toJSON(), path, listed)
+    if (listed !== undefined && hasToJson(value)) return this.#copyJson(value.toJSON(), path, listed)
     if (isContainer(value)) return this.#copyParts(value, path)
     const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set
     if (listed !== undefined && !isCollection)
@@ -83,13 +91,12 @@ export class ResultCopy {
     if (isData) return this.#copyParts(value, path)
     const lost = this.#lose(path, reasonOf(value))
     if (isCollection) return this.#copyParts(value, path)
-    return isLive(value) ? lost : this.#copyParts(fieldsOf(value, false), path)
+    // The fields of a decimal or an identifier would be taken for the thing itself.
+    return isLive(value) || standsForPrimitive(value) ? lost : this.#copyParts(fieldsOf(value, false), path)
   }
 
-  #copyJson(json: unknown, path: string, listed: readonly [string, ResultClass] | undefined): unknown {
+  #copyJson(json: unknown, path: string, [name, target]: readonly [string, ResultClass]): unknown {
     const value = this.#copy(json, path)
-    if (listed === undefined || !this.#keepsClasses) return value
-    const [name, target] = listed
     if (attempt(() => jsonTextOf(fromJson(target, json))) !== jsonTextOf(json))
       this.#lose(path, `the class ${name} needs a static fromJSON that reverses its toJSON`)
     return this.#wrap({ [formKey]: 'json', class: name, value })
@@ -98,13 +105,15 @@ export class ResultCopy {
   #copyParts(container: object, path: string): unknown {
     const refusedName = Array.isArray(container) ? undefined : Object.keys(container).find(isRefusedName)
     if (refusedName !== undefined) this.#lose(`${path}.${refusedName}`, 'no field may have this name')
+    const lostField = lostFieldIn(container)
+    if (lostField !== undefined) this.#lose(path, lostField)
     const value = mapParts(container, (part, step) => this.#copy(part, path + step))
     return isWrapper(value) ? this.#wrap({ [formKey]: 'data', value }) : value
   }
 
   #wrap(wrapper: Wrapper): unknown {
-    this.hasWrappers ||= this.#keepsClasses
-    return this.#keepsClasses ? wrapper : wrapper.value
+    this.hasWrappers ||= this.#usesWrappers
+    return this.#usesWrappers ? wrapper : wrapper.value
   }
 
   #lose(path: string, reason: string): Wrapper {
@@ -180,7 +189,12 @@ export function isContainer(value: unknown): boolean {
 }
 
 export function mapParts(container: object, convert: (part: unknown, step: string) => unknown): object {
-  if (Array.isArray(container)) return Array.from(container, (item, index) => convert(item, `[${index}]`))
+  if (Array.isArray(container)) {
+    const items = Array.from(container, (item, index) => convert(item, `[${index}]`))
+    for (const name of fieldNamesOfArray(container))
+      if (!isRefusedInArray(name)) defineField(items, name, convert(Reflect.get(container, name), `.${name}`), true)
+    return items
+  }
   if (container instanceof Set) return new Set(Array.from(container, (item) => convert(item, '.values()')))
   if (container instanceof Map)
     return new Map(Array.from(container, ([key, item]) => [convert(key, '.keys()'), convert(item, '.values()')]))
@@ -190,6 +204,10 @@ export function mapParts(container: object, convert: (part: unknown, step: strin
 
 export function hasToJson(value: object): value is { toJSON(): unknown } {
   return typeof fieldOf(value, 'toJSON') === 'function'
+}
+
+function standsForPrimitive(value: object): boolean {
+  return hasToJson(value) && attempt(() => typeof value.toJSON() === 'object') !== true
 }
 
 /** Whether it is a promise, an iterator, a stream or a connection. Their fields are not their data. */

@@ -11,7 +11,8 @@ import { attempt, messageOf } from '../../../base/thrown.ts'
 import { asWrapper, isWrapper, lostPart, type ResultClasses, ResultCopy, revived, type Wrapper } from './result-copy.ts'
 
 const problemLengthMax = 1_000
-const cure = 'Return plain data, give the class a toJSON method, or list it in the option classes of the work.'
+const cureOfStep = 'Return plain data, or list the class in the option classes of the work.'
+const cureOfRun = 'Return plain data, such as the text of a decimal. The option classes holds only for steps.'
 
 interface StoredResult {
   readonly bytes: Uint8Array
@@ -39,7 +40,7 @@ export class RunValues {
     return bytes
   }
 
-  /** Stores a run's result as plain data, since its readers may not have the work's classes. */
+  /** A run's result must be plain data, since its readers may not have the work's classes. */
   ofRun(result: unknown, key: string): StoredResult {
     return this.#store(result, () => `The result of the run "${key}"`, 'yes', false)
   }
@@ -57,17 +58,18 @@ export class RunValues {
     return revived(decoded, this.classes ?? {})
   }
 
-  #store(result: unknown, subject: () => string, executed: Executed, keepsClasses: boolean): StoredResult {
+  #store(result: unknown, subject: () => string, executed: Executed, isOfStep: boolean): StoredResult {
     const instancesBefore = met.bareInstances
     let plain = attempt(() => (isWrapper(result) ? undefined : encode(result)))
     // The codec has dropped the class of an instance, and the work may list that class.
-    if (keepsClasses && this.classes !== undefined && met.bareInstances !== instancesBefore) plain = undefined
+    if (isOfStep && this.classes !== undefined && met.bareInstances !== instancesBefore) plain = undefined
     if (plain !== undefined && plain.length <= this.#bytesMax) return { bytes: plain }
-    const copy = new ResultCopy(result, this.classes ?? {}, keepsClasses)
+    const copy = new ResultCopy(result, (isOfStep ? this.classes : undefined) ?? {}, isOfStep)
     const bytes = plain ?? attempt(() => encode(copy.hasWrappers ? asWrapper(copy.value) : copy.value))
     if (bytes === undefined || copy.problem !== undefined) {
       const message = `${subject()}: ${copy.problem ?? 'it could not be read.'}`.slice(0, problemLengthMax)
-      return this.#incomplete(copy, new CardumenError('cannot-travel', message, { executed, hint: cure }))
+      const hint = isOfStep ? cureOfStep : cureOfRun
+      return this.#incomplete(copy, new CardumenError('cannot-travel', message, { executed, hint }))
     }
     if (bytes.length <= this.#bytesMax) return { bytes }
     return this.#incomplete(copy, this.#tooLarge(bytes, subject(), executed))

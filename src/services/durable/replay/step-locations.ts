@@ -5,6 +5,7 @@
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { comparableForm } from '../../../base/codec/comparable-form.ts'
+import { met } from '../../../base/codec/sendable.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { StepIdentity, StepLocation } from '../../../platform/journal.ts'
 import { dataOfItem } from './item-data.ts'
@@ -90,7 +91,9 @@ export function hashKeyOf({ name }: StepIdentity, hash: number | undefined): str
 }
 
 function bytesOfItem(item: unknown): Uint8Array | undefined {
-  return attempt(() => encode(item)) ?? attempt(() => encode(dataOfItem(item)))
+  const arraysBefore = met.arraysWithFields
+  const bytes = attempt(() => encode(item))
+  return bytes !== undefined && met.arraysWithFields === arraysBefore ? bytes : attempt(() => encode(dataOfItem(item)))
 }
 
 /** An item's value, or its first plain fields. Older entries have only this. */
