@@ -63,14 +63,14 @@ describe('a run under a test', () => {
     })
   })
 
-  it('has attempts, continues as a new run, and knows only the errors that its work was given', async () => {
+  it('has attempts, continues as a new run, and knows the classes of errors', async () => {
     const count = async (left: number): Promise<number> =>
       left > 0 ? await step.continueAs(count, left - 1) : step.run.attempt < 2 ? assert.fail() : step.run.attempt
     assert.equal(await testRun(count, [3], { attempts: 2 }).result(), 2)
     const pay = () =>
       step('pay', () => Promise.reject(new Declined())).catch((error: unknown) => error instanceof Declined)
     const targets = [pay, defineWork('a', { pay }).pay, defineWork('a', { pay }, { errors: { Declined } }).pay]
-    assert.deepEqual(await Promise.all(targets.map((target) => testRun(target).result())), [true, false, true])
+    assert.deepEqual(await Promise.all(targets.map((target) => testRun(target).result())), [true, true, true])
   })
 
   it('has the events of its last attempts', async () => {

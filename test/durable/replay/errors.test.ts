@@ -7,7 +7,9 @@ import { describe, it } from 'node:test'
 import { CardumenError } from '../../../src/base/cardumen-error.ts'
 import { decode, encode } from '../../../src/base/codec/codec.ts'
 import { step } from '../../../src/node/jobs/imported-step.ts'
+import { NonRetryableError } from '../../../src/services/durable/replay/retry-errors.ts'
 import { StepErrors } from '../../../src/services/durable/replay/step-errors.ts'
+import { fc } from '../../support/seeded-properties.ts'
 import { resultOf } from './owned-run.ts'
 import { ExportedError, VirtualRun } from './virtual-run.ts'
 
@@ -33,6 +35,73 @@ const stored = (thrown: unknown): Uint8Array => encode(errors.recordOf(thrown))
 const caught = <Thrown>(thrown: Thrown): Thrown => errors.revive(decode(stored(thrown)), identity) as Thrown
 const errorWith = <Fields extends object>(fields: Fields) => Object.assign(new Error('failed'), fields)
 const noop = (): void => undefined
+
+describe('an error of an unlisted class', () => {
+  const unlisted = (listed: Record<string, unknown> = {}): StepErrors =>
+    new StepErrors({
+      exportNameOf: (target) => Object.keys(listed).find((name) => listed[name] === target),
+      exportNamed: (name) => listed[name],
+    })
+  const revived = (thrown: unknown, by: StepErrors, recorder = by): unknown =>
+    by.revive(decode(encode(recorder.recordOf(thrown))), identity)
+  class Refused extends RangeError {
+    advice(): string {
+      return 'wait'
+    }
+  }
+  class Stolen extends Refused {
+    override advice(): string {
+      return 'block'
+    }
+  }
+  class Final extends NonRetryableError {}
+  const namesake = () => class NotFound extends Error {}
+
+  it('has its classes live, in a replay, and when it is thrown on, whichever is asked for first', async () => {
+    const classes = [Stolen, Refused, RangeError, Error, Final, NonRetryableError, Unnamed, TypeError]
+    await fc.assert(
+      fc.property(fc.constantFrom(...classes), fc.shuffledSubarray(classes), fc.nat(2), (Thrown, asked, hops) => {
+        const thrown = new Thrown('no')
+        let error = hops === 0 ? revived(thrown, unlisted()) : thrown
+        for (let hop = 0; hop < hops; hop++) error = revived(error, unlisted(), unlisted())
+        for (const each of asked) assert.equal(error instanceof each, thrown instanceof each, each.name)
+        if (error instanceof Stolen) assert.equal(error.advice(), 'block')
+      }),
+    )
+  })
+
+  it('is not taken for another class of its name', () => {
+    const [Ours, Theirs] = [namesake(), namesake()]
+    assert.throws(() => revived(new Ours(), unlisted()) instanceof Theirs, /Two classes of errors have the name/)
+    for (const listed of [{ NotFound: Ours }, { NotFound: Theirs }])
+      for (const recorder of [undefined, unlisted(listed)]) {
+        const error = revived(new Ours(), unlisted(listed), recorder)
+        assert.deepEqual([error instanceof Theirs, error instanceof Ours], [false, true])
+      }
+  })
+
+  it('stops a replay that needs a class which it cannot find, until that is listed', async () => {
+    const run = new VirtualRun(async () => {
+      const error = await step('screen', () => Promise.reject(new Stolen())).catch((thrown: unknown) => thrown)
+      await step.sleep('pause', 60_000)
+      return error instanceof Refused && error.advice()
+    })
+    await run.executeFor(10)
+    const end = await run.finish()
+    assert.match(end?.kind === 'stopped' ? end.message : '', /calls the method advice .* its class "Stolen"/)
+    assert.equal((revived(new Stolen(), unlisted({ Stolen }), unlisted()) as Stolen).advice(), 'block')
+  })
+
+  it('stops a replay if the class of its name has another source', () => {
+    const Edited = class NotFound extends Error {
+      readonly status = 404
+    }
+    const replay = unlisted()
+    assert.throws(() => revived(new (namesake())(), replay, unlisted()) instanceof Edited)
+    assert.match(replay.doubt ?? '', /has been edited/)
+    assert.ok(revived(new (namesake())(), unlisted({ NotFound: Edited }), unlisted()) instanceof Edited)
+  })
+})
 
 describe('a caught error', () => {
   it('is the same live and replayed', async () => {

@@ -82,8 +82,8 @@ describe('a step', () => {
       const error = await step('fail', () => Promise.reject(new Declined('no'))).catch((thrown: unknown) => thrown)
       return [bytes.reverse()[0], Buffer.isBuffer(bytes), error instanceof Declined]
     })
-    assert.deepEqual(resultOf(await run.finish()), [2, true, false])
-    assert.deepEqual(resultOf(await run.finish()), [2, true, false])
+    assert.deepEqual(resultOf(await run.finish()), [2, true, true])
+    assert.deepEqual(resultOf(await run.finish()), [2, true, true])
   })
 
   it('may fail before the function awaits it', async () => {

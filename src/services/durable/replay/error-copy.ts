@@ -42,6 +42,8 @@ export interface Original {
   readonly path: Path
   /** Its classes, the most specific first. */
   readonly classes: readonly unknown[]
+  /** It is an error, or the thrown value itself. */
+  readonly isThrown: boolean
   /** Its fields that were not enumerable. */
   readonly hidden: readonly string[]
   /** It was a list of headers with a `get` method. */
@@ -127,7 +129,14 @@ class Copier {
       (key) => !visible.has(key),
     )
     const known: Record<string, unknown> = { name: nameOf(error, classes), message: messageOf(error) }
-    this.originals.push({ path: pathOf(part), classes, hidden, isHeaders: false, brands: brandsOf(error) })
+    this.originals.push({
+      path: pathOf(part),
+      classes,
+      isThrown: true,
+      hidden,
+      isHeaders: false,
+      brands: brandsOf(error),
+    })
     for (const key of [...visible, ...hidden]) {
       const value = Object.hasOwn(known, key) ? known[key] : fieldOf(error, key)
       const isWhole = part.zone === 'whole' && visible.has(key) && isCarried(value)
@@ -150,7 +159,7 @@ class Copier {
   #headers(part: Part, headers: object): object {
     const entries = Symbol.iterator in headers ? (headers as Iterable<[string, unknown]>) : Object.entries(headers)
     const fields = Object.fromEntries(entries)
-    this.originals.push({ path: pathOf(part), classes: [], hidden: [], isHeaders: true, brands: [] })
+    this.originals.push({ path: pathOf(part), classes: [], isThrown: false, hidden: [], isHeaders: true, brands: [] })
     return this.#fields({ ...part, value: fields }, {}, Object.keys(fields))
   }
 
@@ -163,8 +172,9 @@ class Copier {
     const keys = has('on')
       ? streamFields
       : [...new Set([...fieldNamesOf(instance), ...gettersOf(instance)])].filter((key) => !key.startsWith('_'))
-    const brands = part.parent === undefined ? brandsOf(instance) : []
-    this.originals.push({ path: pathOf(part), classes, hidden: [], isHeaders: false, brands })
+    const isThrown = part.parent === undefined
+    const brands = isThrown ? brandsOf(instance) : []
+    this.originals.push({ path: pathOf(part), classes, isThrown, hidden: [], isHeaders: false, brands })
     const zone = part.zone === 'request' ? 'request' : 'internal'
     return this.#fields({ ...part, zone, instances: part.instances + 1 }, {}, keys)
   }
@@ -256,7 +266,7 @@ function classesOf(value: object): unknown[] {
 }
 
 /** A getter often reads a private field, which a copy does not have. So its value is copied. */
-function gettersOf(value: object): string[] {
+export function gettersOf(value: object): string[] {
   return prototypesOf(value).flatMap((prototype) =>
     Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([key, field]) => ('get' in field ? key : [])),
   )

@@ -497,6 +497,7 @@ export class Replayer {
   #replay(): void {
     const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
+    if (this.#errors.doubt !== undefined) return this.#stopForClass(this.#errors.doubt)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
     this.#call.locations.keepRecordedHashes(asked)
     const { plainAwaits, scopes, progress, staleStep } = this.#call
@@ -1076,6 +1077,13 @@ export class Replayer {
   #follow(decision: Decision): void {
     if (decision?.kind === 'wait') this.#suspend(decision.untilMs)
     else if (decision !== undefined) this.#end(decision)
+  }
+
+  /** Unlike a failure, this undoes nothing, and the run goes on once its code has the class. */
+  #stopForClass(doubt: string): void {
+    const message = `The run "${this.#history.key}" ${doubt}`
+    if (this.#thread.standIns === undefined) this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
+    else this.#thread.standIns.onEnd({ kind: 'stopped', entries: [], message })
   }
 
   #diverge(mismatch: Mismatch): void {

@@ -108,5 +108,5 @@ function isInstanceOf(target: { readonly prototype: object }, value: unknown): b
   if (Object(value) !== value) return false
   const name = retryErrorNameOf(target)
   if (name !== undefined) return fieldOf(value as object, kindKey) === name
-  return Object.prototype.isPrototypeOf.call(target.prototype, value as object)
+  return Error[Symbol.hasInstance].call(target, value)
 }

@@ -11,6 +11,7 @@ import { errorNotes } from '../../../base/codec/tagged.ts'
 import { asError, attempt, fieldOf, isError } from '../../../base/thrown.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { type Brand, copyOfThrown, defineField, type Path } from './error-copy.ts'
+import { type ClassRecord, ErrorLineages, type KnownClasses } from './error-lineage.ts'
 import { retryErrorClasses, retryErrorNameOf } from './retry-errors.ts'
 
 const causesMax = 8
@@ -19,13 +20,6 @@ const domExceptionName = 'globalThis.DOMException'
 // oxlint-disable-next-line no-restricted-globals -- only the prototype of this class is used
 const { DOMException: domException } = globalThis as { DOMException?: unknown }
 const builtInClasses = new Map<string, unknown>([[domExceptionName, domException], ...retryErrorClasses])
-
-/** The classes that a function can recognise, by names that are the same in every execution. */
-export interface KnownClasses {
-  /** The name under which the run's module exports a class or a function. */
-  exportNameOf(target: unknown): string | undefined
-  exportNamed(name: string): unknown
-}
 
 /** Stored: fields may be added, never renamed. */
 interface Note {
@@ -42,15 +36,23 @@ interface Mark {
   readonly isHeaders: boolean
   /** Missing in older records. */
   readonly brands?: readonly Brand[]
+  /** All its classes that are not built in. Missing in older records, whose unlisted classes stay unknown. */
+  readonly lineage?: readonly ClassRecord[]
 }
 
 export class StepErrors {
   readonly #known: KnownClasses
+  #lineages: ErrorLineages | undefined
   #stepOfObject: WeakMap<object, StepIdentity> | undefined
   #stepOfPrimitive: Map<unknown, StepIdentity> | undefined
 
   constructor(known: KnownClasses) {
     this.#known = known
+  }
+
+  /** Set once the function has needed a class that it cannot be given. The run must then stop. */
+  get doubt(): string | undefined {
+    return this.#lineages?.doubt
   }
 
   /** Returns an Error to encode, alone or as the cause of another. */
@@ -60,9 +62,14 @@ export class StepErrors {
     for (const each of new Set(originals.flatMap(({ classes }) => classes)))
       if (!names.has(each)) names.set(each, retryErrorNameOf(each) ?? this.#known.exportNameOf(each))
     const marks = originals
-      .map((original) => ({ ...original, classes: original.classes.flatMap((each) => names.get(each) ?? []) }))
+      .map(({ isThrown, ...original }) => {
+        const lineage = isThrown ? (this.#lineages ??= new ErrorLineages(this.#known)).recordOf(original.classes) : []
+        const classes = original.classes.flatMap((each) => names.get(each) ?? [])
+        return { ...original, classes, ...(lineage.length > 0 && { lineage }) }
+      })
       .filter(
-        ({ classes, hidden, isHeaders, brands }) => classes.length + hidden.length + brands.length > 0 || isHeaders,
+        ({ classes, hidden, isHeaders, brands, lineage }) =>
+          classes.length + hidden.length + brands.length > 0 || isHeaders || lineage !== undefined,
       )
     const record = isError(copy) ? copy : new Error(asError(thrown).message)
     if (record === copy && marks.length === 0) return record
@@ -110,7 +117,7 @@ export class StepErrors {
   }
 
   /** No constructor is called: its parameters are unknown, and it may have effects. */
-  #restore(part: object, { classes, hidden, isHeaders, brands = [] }: Mark): void {
+  #restore(part: object, { classes, hidden, isHeaders, brands = [], lineage }: Mark): void {
     for (const [name, value] of brands) defineField(part, Symbol.for(name), value, false)
     for (const key of hidden) if (Object.hasOwn(part, key)) defineField(part, key, fieldOf(part, key), false)
     if (isHeaders) addHeaderMethods(part)
@@ -119,6 +126,7 @@ export class StepErrors {
       .map((each) => (typeof each === 'function' ? fieldOf(each, 'prototype') : undefined))
       .find(isObject)
     if (prototype !== undefined) Object.setPrototypeOf(part, prototype)
+    if (lineage !== undefined) (this.#lineages ??= new ErrorLineages(this.#known)).restore(part, lineage)
   }
 }
 
