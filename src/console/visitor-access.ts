@@ -5,6 +5,7 @@ import { Refusal } from '../http/http-failure.ts'
 /**
  * What `authorize` returns. A viewer only reads. An operator can reveal hidden fields, and with `allowChanges` make changes.
  * `loginUrl` refuses, and sends the browser there. `true` admits without a name: as an operator if `allowChanges` is set.
+ * Any other value refuses.
  */
 export type ConsoleAccess =
   | { readonly user: string; readonly role: 'viewer' | 'operator' }
@@ -28,19 +29,18 @@ export class SignedOut extends Refusal {
 }
 
 /**
- * Programs of earlier releases may return any truthy value, such as their own record of a user. It counts as `true`.
+ * Admits only `true`, and a named user with one of the console's roles. A program without types may return anything, such
+ * as its record of a customer or `{ ok: false }`.
  * @throws CardumenError `option-invalid` if the login page is not a web address.
  */
 export function visitorOf(access: unknown, allowChanges: boolean, page: URL): Visitor | SignedOut {
-  if (!access) return new SignedOut(null)
+  if (access === true) return { user: undefined, isOperator: allowChanges }
   const given = Object(access) as { readonly user?: unknown; readonly role?: unknown; readonly loginUrl?: string | URL }
   const { user, role, loginUrl } = given
-  if (!user && ('user' in given || 'loginUrl' in given)) return new SignedOut(loginUrl ? checked(loginUrl, page) : null)
-  const hasRole = role === 'viewer' || ('user' in given && 'role' in given)
-  return {
-    user: typeof user === 'string' || typeof user === 'number' ? String(user) : undefined,
-    isOperator: hasRole ? role === 'operator' : allowChanges,
-  }
+  const isNamed = (typeof user === 'string' || typeof user === 'number') && Boolean(user)
+  if (isNamed && (role === 'viewer' || role === 'operator'))
+    return { user: String(user), isOperator: role === 'operator' }
+  return new SignedOut(loginUrl ? checked(loginUrl, page) : null)
 }
 
 function checked(loginUrl: string | URL, page: URL): string {

@@ -67,18 +67,15 @@ describe('the console in production', slow, () => {
     for (const each of keys) await awaitAnswer.with({ key: each }).start()
   }
 
-  it('takes a role, a login page, and whatever programs of earlier releases return', async () => {
-    for (const each of [operator, true, 'ana', { id: 7, role: 'admin' }])
+  it('admits only true and a user with one of its roles, and sends others to the login page', async () => {
+    for (const each of [operator, true, { user: 7, role: 'operator' }])
       assert.match(await ask(each, 'session'), /"allowsChanges":true/)
-    for (const each of [
-      viewer,
-      { role: 'viewer' },
-      { user: 'ben', role: 'opreator' },
-      { user: 'ben', role: undefined },
-    ])
-      assert.match(await ask(each, 'session'), /"allowsChanges":false/)
-    for (const each of [false, undefined, null, { user: undefined, role: 'operator' }, { loginUrl: '/login' }])
-      assert.match(await ask(each, 'overview'), /session-absent/)
+    assert.match(await ask(viewer, 'session'), /"allowsChanges":false/)
+    const withoutRole = ['customer', 'opreator', undefined, ['operator']].map((role) => ({ user: 'ben', role }))
+    const withoutName = [undefined, '', {}, true].map((user) => ({ user, role: 'operator' }))
+    const others = [false, undefined, null, 1, 'false', [], new Error('no'), { ok: false }, { id: 7, role: 'customer' }]
+    for (const each of [...withoutRole, ...withoutName, ...others, { loginUrl: '/login' }])
+      for (const name of ['session', 'overview']) assert.match(await ask(each, name), /session-absent/)
     assert.equal((await fetch(url, { redirect: 'manual' })).headers.get('location'), `${url}login`)
   })
 
