@@ -13,9 +13,14 @@ interface Pending {
   isSettled: boolean
 }
 
-/** Begins with a heartbeat, which makes servers and proxies send the headers. */
-export async function* withHeartbeats(open: Frames, heartbeatMs: number, signal: AbortSignal): ReturnType<Frames> {
-  yield heartbeat
+/** Yields `opening` at once, which makes servers and proxies send the headers. */
+export async function* withHeartbeats(
+  opening: string,
+  open: Frames,
+  heartbeatMs: number,
+  signal: AbortSignal,
+): ReturnType<Frames> {
+  yield opening
   using reading = linkedSignal(signal)
   const frames = open(reading.signal)
   const wakeup = new Wakeup()

@@ -4,9 +4,10 @@
  *     id: 7        data: {"step":"ask","value":"Hello"}
  *     id: 8        event: drop   data: {"step":"ask"}
  *                  event: status data: {"state":"running","progress":40}
- *     id: end      event: end    data: {"state":"done","result":"Hello"}
+ *     id: end      event: end    data: {"state":"done"}
  *
  * An EventSource reconnects whenever a stream ends, with the last id. For `end` it gets 204, which stops it.
+ * A stream that begins late opens with an id alone, so that a client has a position before its first event.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { CardumenError, isCardumenError, recoverWith } from '../base/cardumen-error.ts'
@@ -15,7 +16,7 @@ import { checkFlag, checkNumber, checkOptionNames } from '../base/option-checks.
 import { visible } from '../base/safe-text.ts'
 import { linkedSignal } from '../base/signal.ts'
 import { plain } from '../node/local/plain-value.ts'
-import { checkEventsChoice } from '../platform/run-output.ts'
+import { checkEventsChoice, tailStart, type TailStart } from '../platform/run-output.ts'
 import type { EventsOptions, RunHandle } from '../services/durable/run-types.ts'
 import { drained, mediaTypes } from './http-responses.ts'
 import { statusOf } from './http-failure.ts'
@@ -25,7 +26,7 @@ import { type Frames, heartbeat, interleaved, withHeartbeats } from './frame-str
 export interface ServeEventsOptions extends Pick<EventsOptions, 'tail' | 'fromStep' | 'children'> {
   /** A quiet stream carries a comment this often, so that proxies keep it open. Default 15,000. */
   readonly heartbeatMs?: number | undefined
-  /** Whether the last event has the result of a run that is done. Default true. */
+  /** Whether the last event has the result of a run that is done. Default false. */
   readonly withResult?: boolean | undefined
   /** Also sends what `run.watch` yields, as events of the type `status`. Default false. */
   readonly status?: boolean | undefined
@@ -121,19 +122,18 @@ async function answerTo(
     'children',
     'signal',
   ])
-  const { heartbeatMs = 15_000, withResult = true, status: withStatus = false, tail, fromStep, children } = options
+  const { heartbeatMs = 15_000, withResult = false, status: withStatus = false, tail, fromStep, children } = options
+  checkFlag('withResult', withResult)
   checkFlag('status', withStatus)
   checkEventsChoice(options)
   checkNumber('heartbeatMs', heartbeatMs, { kind: 'duration', least: 1, most: heartbeatMsMax })
   if (after === endId) return { status: 204, headers: noStore }
+  const start: TailStart = {}
+  const choice = { after, tail, fromStep, [tailStart]: start }
+  const isLate = (tail ?? fromStep) !== undefined
   try {
-    // The status must not wait for the first event.
-    for await (const _ of run.events({
-      after,
-      ...(fromStep === undefined ? { tail: 0 } : { fromStep }),
-      follow: false,
-    }))
-      break
+    // The status must not wait for the first event. This read also settles where the tail begins.
+    for await (const _ of run.events({ ...(isLate ? choice : { after, tail: 0 }), follow: false })) break
   } catch (error) {
     if (!isCardumenError(error)) throw error
     const status = statuses[error.code] ?? statusOf(error)
@@ -142,9 +142,14 @@ async function answerTo(
     const headers = { ...noStore, 'content-type': mediaTypes.json }
     return { status, headers, text: `${JSON.stringify({ code: error.code })}\n` }
   }
-  const events: Frames = (signal) => framesOf(run, { after, tail, fromStep, children }, withResult, signal)
+  const events: Frames = (signal) => framesOf(run, { ...choice, children }, withResult, signal)
   const frames: Frames = withStatus ? (signal) => framesWithStatus(run, events, signal) : events
-  return { status: 200, headers: streamHeaders, frames: (signal) => withHeartbeats(frames, heartbeatMs, signal) }
+  const opening = isLate && (after ?? '') === '' ? `id: ${start.offset ?? 0}\n\n` : heartbeat
+  return {
+    status: 200,
+    headers: streamHeaders,
+    frames: (signal) => withHeartbeats(opening, frames, heartbeatMs, signal),
+  }
 }
 
 /**

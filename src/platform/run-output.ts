@@ -115,6 +115,14 @@ export function checkEventsChoice({
   if (tail !== undefined) throw invalidOption('tail', tail, 'left out if "fromStep" is given')
 }
 
+/** The key of an internal option of `events`, whose value is a `TailStart`. */
+export const tailStart: unique symbol = Symbol('tail start')
+
+/** Where `tail` begins. The first reader that gets this object sets the offset, and later ones begin there too. */
+export interface TailStart {
+  offset?: number
+}
+
 /** The approximate size of the item in a row. */
 export function outputBytesOf(item: OutputItem): number {
   let contentBytes = 0

@@ -275,7 +275,7 @@ it('a page, the commands and the console reach the run by its generated key', sl
   const { answer } = system.open(defineWork<typeof functions>('desk'))
   const [run, failed] = [await answer.start('1'), await answer.start('rude')]
   const { key } = run
-  const page = await eventsResponse(system.runs.get(key), new Request('http://127.0.0.1/'))
+  const page = await eventsResponse(system.runs.get(key), new Request('http://127.0.0.1/'), { withResult: true })
   const defaults = { functions: { answer: { fromArguments: { key: 'ticket-{0}' } } } } as const
   await system.serve(defineWork('desk', functions, { defaults }))
   assert.match(await page.text(), /"value":"hello".*"state":"done","result":"answered"/s)

@@ -19,6 +19,12 @@ const talks = defineWork('talks', {
     await step.receive('go', z.boolean())
     return new Set(['said'])
   },
+  async count(before: number) {
+    for (let number = 1; number <= before; number++) emit(-number)
+    await step.receive('go', z.boolean())
+    for (const number of [1, 2, 3]) emit(number)
+    return new Set(['counted'])
+  },
   fail: () =>
     step(
       'ask',
@@ -85,7 +91,7 @@ for (const [name, handler] of Object.entries(handlers))
 
       const resumed = await get(run.key, '1')
       await run.send('go', true)
-      assert.equal(await framesOf(resumed), 'id: end\nevent: end\ndata: {"state":"done","result":["said"]}\n\n')
+      assert.equal(await framesOf(resumed), 'id: end\nevent: end\ndata: {"state":"done"}\n\n')
       assert.equal((await get(run.key, 'end')).status, 204)
     })
 
@@ -112,8 +118,46 @@ it('a stream begins where its options say, unless the client resumes', async () 
     (await (await eventsResponse(run, new Request('http://localhost/', { headers }), { tail: 0 })).text()).match(
       /(?<=^id: ).*/gm,
     )
-  assert.deepEqual(await idsOf({}), ['end'])
+  assert.deepEqual(await idsOf({}), ['3', 'end'])
   assert.deepEqual(await idsOf({ 'last-event-id': '2' }), ['3', 'end'])
+})
+
+it('a stream with a tail skips nothing, whether its client reconnects before the first event or reads late', async () => {
+  const valuesOf = async (response: Response): Promise<string | undefined> =>
+    (await response.text()).match(/(?<="value":)-?\d+/g)?.join()
+  for (const [before, tail, expected] of [
+    [0, 0, '1,2,3'],
+    [0, 2, '1,2,3'],
+    [2, 0, '1,2,3'],
+    [2, 1, '-2,1,2,3'],
+  ] as const)
+    for (const children of [false, true]) {
+      const run = await client.count.with({ key: 'tailed', replace: 'ended' }).start(before)
+      for await (const { state } of run.watch()) if (state === 'waiting') break
+      const connect = (headers = {}): Promise<Response> =>
+        eventsResponse(run, new Request('http://localhost/', { headers }), { tail, children })
+      const unread = await connect()
+      let id = ''
+      for await (const piece of (await connect()).body ?? []) {
+        id =
+          /^id: (\d+)\n\n$/.exec(Buffer.from(piece).toString())?.[1] ?? assert.fail('The stream opens without an id.')
+        break
+      }
+      await run.send('go', true)
+      await run.result()
+      assert.equal(await valuesOf(await connect({ 'last-event-id': id })), expected)
+      assert.equal(await valuesOf(unread), expected)
+    }
+})
+
+it('the end has the result only with "withResult"', async () => {
+  const run = await client.count.start(0)
+  await run.send('go', true)
+  const textWith = async (given: object): Promise<string> =>
+    await (await eventsResponse(run, new Request('http://localhost/'), given)).text()
+  assert.doesNotMatch(await textWith({ status: true }), /counted/)
+  assert.match(await textWith({ withResult: true }), /data: {"state":"done","result":\["counted"\]}\n\n$/)
+  await assert.rejects(textWith({ withResult: 'false' }), { code: 'option-invalid' })
 })
 
 it('a stream continues with neither the events nor the outcome of a later run with its key', async () => {

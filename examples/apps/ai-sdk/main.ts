@@ -74,7 +74,7 @@ async function onRequest(request: IncomingMessage, response: ServerResponse): Pr
   if (questionId === undefined)
     return reply('application/json', JSON.stringify(await openChat(system, chatId).messages()))
   if (request.method === 'GET')
-    return await sendEvents(system.runs.get(runKeyOf(chatId, questionId)), request, response, { withResult: false })
+    return await sendEvents(system.runs.get(runKeyOf(chatId, questionId)), request, response)
   if (request.method !== 'PUT') return response.writeHead(405).end()
   if (Number(request.headers['content-length'] ?? Infinity) > bodyBytesMax) return response.writeHead(413).end()
   const action = Action.safeParse(await json(request).catch(() => undefined))

@@ -35,7 +35,7 @@ export function createApp(system: System, stopping: AbortSignal): Hono {
   })
   app.get('/signups/:id/events', (c) => {
     const run = system.runs.get(`signup-${z.uuid().parse(c.req.param('id'))}`)
-    return eventsResponse(run, c.req.raw, { signal: stopping })
+    return eventsResponse(run, c.req.raw, { withResult: true, signal: stopping })
   })
   app.post('/hooks/:token', (c) => completeToken(c.req.raw))
   app.get('/tenants/:tenant', async (c) => {

@@ -10,7 +10,8 @@ const page = readFileSync(new URL('page.html', import.meta.url))
 
 const server = createServer((request, response) => {
   const [, id] = /^\/expenses\/(\d{1,19})\/events$/.exec(request.url ?? '') ?? []
-  if (id !== undefined) void sendEvents(client.runs.get(`expense-${id}`), request, response, { status: true })
+  if (id !== undefined)
+    void sendEvents(client.runs.get(`expense-${id}`), request, response, { status: true, withResult: true })
   else if (request.url === '/') response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page)
   else response.writeHead(404).end()
 })

@@ -2,7 +2,7 @@
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
-import { type EventItem, shownTagOf } from '../../../../platform/run-output.ts'
+import { type EventItem, shownTagOf, tailStart, type TailStart } from '../../../../platform/run-output.ts'
 import { throwIfCancelled } from '../../../../platform/running-job.ts'
 import { request } from '../../../../store/engine-request.ts'
 import type { EventsOptions, RunEvent } from '../../run-types.ts'
@@ -10,10 +10,13 @@ import { readHead } from '../state/output-rows.ts'
 import { hasEnded, stoppedRun, unlessUnreadable } from '../state/rows.ts'
 import { offsetOf, type OutputSource, pagesOf } from './output-reader.ts'
 
+type CursorOptions = EventsOptions & { readonly [tailStart]?: TailStart }
+
 export class EventCursor {
   /** The offset of the last item that was read, or 0. */
   #offset: number
   readonly #tail: number | undefined
+  readonly #tailStart: TailStart | undefined
   /** Set until an event of this step has come. */
   #fromStep: string | undefined
   #needsSeek: boolean
@@ -27,7 +30,7 @@ export class EventCursor {
   readonly #seen: Set<string> | undefined
 
   /** @param mayHoldEvents - the reader begins at the start, but needs every drop. */
-  constructor({ after, tail, fromStep }: EventsOptions, mayHoldEvents = false) {
+  constructor({ after, tail, fromStep, [tailStart]: start }: CursorOptions, mayHoldEvents = false) {
     this.#offset = offsetOf(after)
     this.#hasBegun = this.#offset > 0
     this.#seen = this.#hasBegun || mayHoldEvents ? undefined : new Set()
@@ -36,6 +39,7 @@ export class EventCursor {
     this.#needsSeek = tail === undefined ? !this.#hasBegun && fromStep !== undefined : (after ?? '') === ''
     if (!this.#needsSeek) return
     this.#tail = tail
+    this.#tailStart = tail === undefined ? undefined : start
     this.#fromStep = fromStep
   }
 
@@ -79,6 +83,7 @@ export class EventCursor {
     const start = head?.starts?.find(([tag]) => shownTagOf(tag, row.instance) === this.#fromStep)?.[1]
     const passed = this.#tail === undefined ? (start ?? 1) - 1 : (head?.events.last ?? 0) - this.#tail
     this.#offset = passed > 0 ? (row.instance ?? 0) + passed : 0
+    if (this.#tailStart !== undefined) this.#offset = this.#tailStart.offset ??= this.#offset
     this.#isSearching = this.#fromStep !== undefined && start === undefined
     this.#needsSeek = false
   }
