@@ -183,6 +183,12 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
   },
 
   // The URL of PostgreSQL
+  'A remote server gets': {
+    'test/engines/postgres-login.test.ts': [
+      'a remote server gets the readable password only if it is verified, or require_auth names that method',
+      'channel_binding=require refuses a server that leaves SCRAM unfinished, and sends it no password',
+    ],
+  },
   'Hosts talk over mutual TLS': {
     'test/hosts/postgres/joining.test.ts': [
       'joins an empty system beside others, calls them over TLS, and leaves nothing behind',

@@ -1,10 +1,12 @@
 /** How connections to PostgreSQL are made: tokens, certificates, Prisma's URLs, and the choice among several hosts. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer, Socket } from 'node:net'
 import { join as joinPath } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { after, before, describe, it } from 'node:test'
+import { after, before, describe, it, type TestContext } from 'node:test'
 import tls from 'node:tls'
 import { fileURLToPath } from 'node:url'
 import { inspect } from 'node:util'
@@ -36,6 +38,12 @@ async function refuses(opening: Promise<unknown>, code: string, says: RegExp): P
     assert.doesNotMatch(inspect(error, { depth: null }), /hunter2/)
     return error.code === code
   })
+}
+
+/** The connections stay on loopback, but report another address. The getter `remoteAddress` cannot be replaced. */
+function seemRemote(test: TestContext): void {
+  const sockets = Socket.prototype as Socket & { _getpeername(): object }
+  test.mock.method(sockets, '_getpeername', () => ({ address: '192.0.2.1' }))
 }
 
 /** Returns a test of whether a renewal was sent after this call, and was answered. */
@@ -220,6 +228,19 @@ describe("the certificates of libpq's and Prisma's URLs", needsPostgres, () => {
     return { [Symbol.asyncDispose]: () => load(rules) }
   }
 
+  /** Has pg_hba.conf ask the application for this method. */
+  async function asking(method: string): Promise<AsyncDisposable> {
+    const path = String((await server.sql<{ hba_file: string }>('show hba_file'))[0]?.hba_file)
+    const rules = readFileSync(path, 'utf8')
+    const load = async (next: string, expected: string): Promise<void> => {
+      writeFileSync(path, next)
+      await server.sql('select pg_reload_conf()')
+      await eventually(async () => assert.equal(await outcomeOf(`${byName}?require_auth=${expected}`), 'tls'))
+    }
+    await load(`host all app all ${method}\n${rules}`, method)
+    return { [Symbol.asyncDispose]: () => load(rules, 'scram-sha-256') }
+  }
+
   it('no pair of sslmode and sslrootcert accepts a certificate that libpq refuses', async () => {
     const roots = ['', right, file('stranger', stranger.certificate), 'system']
     const outcomesOf = async (url: string, mode: string): Promise<string> => {
@@ -256,6 +277,85 @@ describe("the certificates of libpq's and Prisma's URLs", needsPostgres, () => {
     process.env['NODE_TLS_REJECT_UNAUTHORIZED'] = '0'
     test.after(() => delete process.env['NODE_TLS_REJECT_UNAUTHORIZED'])
     assert.equal(await outcomeOf(`${byNumber}?sslmode=require&sslrootcert=system`), 'cert')
+  })
+
+  it('a remote server gets the readable password only if it is verified, or require_auth names that method', async (test) => {
+    await using _ = await asking('password')
+    assert.equal(await outcomeOf(`${byNumber}?sslmode=disable`), 'plain')
+    seemRemote(test)
+    const says = /does not get the readable password.*sslmode=verify-full/
+    for (const query of ['', 'sslmode=disable', 'sslmode=allow', 'sslmode=require', 'require_auth=!md5'])
+      await isRefused(`${byName}?${query}`, says)
+    await refuses(
+      open(byName, () => assert.fail('A token was asked for.')),
+      'engine-refused',
+      says,
+    )
+    await isEncrypted(`${byNumber}?sslmode=verify-ca&sslrootcert=${right}`)
+    await isEncrypted(`${byName}?sslmode=require&require_auth=password`)
+    await isRefused(`${byName}?sslmode=verify-full&sslrootcert=${right}&channel_binding=require`, /does not bind/)
+
+    const trusted = tls.getCACertificates()
+    test.after(() => tls.setDefaultCACertificates(trusted))
+    tls.setDefaultCACertificates([authority.certificate])
+    assert.equal(await outcomeOf(`${byName}?sslmode=require`), 'tls')
+    await isRefused(`${byNumber}?sslmode=require`, says)
+  })
+
+  it('SCRAM needs no verified server, and channel_binding and require_auth are enforced, also in a pooler', async (test) => {
+    seemRemote(test)
+    for (const query of ['sslmode=require', 'require_auth=scram-sha-256'])
+      assert.equal(await outcomeOf(`${byNumber}?${query}`), 'tls', query)
+    await isRefused(`${byNumber}?sslmode=disable&channel_binding=require`, /does not bind/)
+    await isRefused(`${byNumber}?require_auth=!scram-sha-256`, /require_auth does not permit/)
+    const withoutPassword = `postgres://admin@127.0.0.1:${server.port}/app`
+    await isRefused(`${withoutPassword}?require_auth=scram-sha-256`, /require_auth does not permit.*"none"/)
+    const stateFolder = joinPath(folder.path, 'bound')
+    mkdirSync(stateFolder)
+    const entry = fileURLToPath(new URL('../../src/cli/pooler.ts', import.meta.url))
+    for (const pooler of [undefined, { kind: 'own', stateFolder, entry } as const]) {
+      const address = `${withoutPassword}?channel_binding=require`
+      await refuses(openPostgresEngine({ address, pooler }), 'engine-refused', /does not bind.*"none"/)
+    }
+  })
+
+  it(
+    'channel_binding=require admits a self-signed server that binds the login',
+    needing(opensslMissing()),
+    async () => {
+      // PostgreSQL cannot bind to the Ed25519 certificates of the other tests.
+      const [cert, key] = [file('bound-cert', ''), file('bound-key', '')]
+      const words = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other.example'.split(' ')
+      execFileSync('openssl', [...words, '-keyout', key, '-out', cert], { stdio: 'ignore' })
+      await using own = await TestPostgres.start({ settings: { ssl: 'on', ssl_cert_file: cert, ssl_key_file: key } })
+      for (const mode of ['require', 'allow'])
+        assert.equal(await outcomeOf(`${own.url}?sslmode=${mode}&channel_binding=require`), 'tls', mode)
+    },
+  )
+
+  it('channel_binding=require refuses a server that leaves SCRAM unfinished, and sends it no password', async (test) => {
+    const { certificate: cert, key } = issueLeaf(stranger, { name: 'other', addresses: ['other.example'] })
+    const request = (code: number, rest = ''): Buffer =>
+      Buffer.from([0x52, 0, 0, 0, 8 + rest.length, 0, 0, 0, code, ...Buffer.from(rest)])
+    const bound = request(10, 'SCRAM-SHA-256-PLUS\0\0')
+    const accepted = Buffer.concat([request(0), Buffer.from('Z\0\0\0\x05I')])
+    let answers: readonly Buffer[] = []
+    const received: Promise<string>[] = []
+    const mock = createServer((socket) =>
+      socket.once('data', () => {
+        socket.write('S')
+        const secure = new tls.TLSSocket(socket, { isServer: true, cert, key }).on('error', () => undefined)
+        const pieces: Buffer[] = []
+        secure.on('data', (piece: Buffer) => secure.write(answers[pieces.push(piece) - 1] ?? ''))
+        received.push(new Promise((resolve) => secure.once('close', () => resolve(pieces.join()))))
+      }),
+    )
+    test.after(() => mock.close())
+    await once(mock.listen(0, '127.0.0.1'), 'listening')
+    const url = `postgres://app:hunter2@127.0.0.1:${(mock.address() as AddressInfo).port}/app?channel_binding=require`
+    for (answers of [[request(5, 'salt')], [request(10, 'SCRAM-SHA-256\0\0')], [bound, request(3)], [bound, accepted]])
+      await isRefused(url, /does not bind/)
+    assert.doesNotMatch((await Promise.all(received)).join(), /hunter2|md5|select/)
   })
 
   it('a server without TLS is refused if the URL names an authority, or PGSSLROOTCERT has verified it', async (test) => {

@@ -5,6 +5,7 @@
  * All pools of an address share that finding, also across threads, and drop their connections to any other server. So a
  * member does not go on reading from a former primary while it renews its lease on the new one.
  */
+import type { ConnectionOptions } from 'node:tls'
 import type pg from 'pg'
 import { warnOnce } from '../../../base/option-checks.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -12,11 +13,13 @@ import { qualified } from '../../../platform/catalog-sql.ts'
 import { monotonicMs } from '../../monotonic.ts'
 import type { PostgresAddress, Server } from './postgres-address.ts'
 import { adoptDefaultIdentity, type Credentials, currentCredentials } from './postgres-credentials.ts'
+import { LoginGuard } from './login-guard.ts'
 import { passwordInFile } from './password-file.ts'
 import {
   Obstacle,
   isNotAdmitted,
   isPassing,
+  isUnsafeLogin,
   isWithoutTls,
   isWrongLogin,
   silentLogin,
@@ -35,6 +38,7 @@ interface Login {
   /** The server's mode when the login began. */
   readonly sslMode: Server['sslMode']
   readonly credentials: Credentials
+  readonly guard: LoginGuard
   readonly ended: AbortController
   /** Ends the wait for one of several servers. */
   timer?: NodeJS.Timeout
@@ -44,6 +48,8 @@ interface Login {
   /** An earlier token that was sent, and why there is no new one. */
   fallback?: { readonly token: string; readonly failure: string }
 }
+
+type TlsOptions = Pick<ConnectionOptions, 'checkServerIdentity'> & { readonly rejectUnauthorized: boolean }
 
 /** Carries a failed login through the pool, which does not say which of its clients has failed. */
 class FailedLogin extends Error {
@@ -135,16 +141,17 @@ export class Connector {
     const index = this.#search.next
     const server = servers[index] as Server
     const credentials = currentCredentials(this.#address)
-    const login: Login = { index, server, sslMode: server.sslMode, credentials, ended: new AbortController() }
-    const { database, user, options, enableChannelBinding } = config
     const ssl = tlsOf(server.sslMode, credentials.tls)
+    const guard = new LoginGuard(config, { host: server.host, isChecked: ssl !== false && ssl.rejectUnauthorized })
+    const login: Login = { index, server, sslMode: server.sslMode, credentials, guard, ended: new AbortController() }
+    const { database, user, options } = config
     const own = {
       host: server.host,
       port: server.port,
       database,
       user,
       options,
-      enableChannelBinding,
+      enableChannelBinding: config.requiresChannelBinding,
       ssl,
       ...(config.isTlsDirect && { sslnegotiation: 'direct' }),
       password: () => this.#passwordFor(login),
@@ -156,6 +163,7 @@ export class Connector {
 
   /** Called only if the server asks for a password, so a server that is away costs no token. */
   async #passwordFor(login: Login): Promise<string | undefined> {
+    if (login.guard.refusal !== undefined) throw login.guard.refusal
     const { config } = this.#address
     const { password } = login.credentials
     if (typeof password !== 'object') return password ?? passwordInFile({ ...config, ...login.server })
@@ -177,8 +185,10 @@ export class Connector {
     if (hasChoice) login.timer = setTimeout(onLate, config.serverTimeoutMs)
     // An error also fails the login or the statement.
     client.on('error', () => undefined)
+    login.guard.watch(client.connection)
     try {
       await connected
+      login.guard.checkCompleted()
       if (hasChoice) await checkAcceptsWrites(client)
       warnIfUnchecked(login, config)
       // An impostor must not get around the check of a server that has passed it, by declining TLS.
@@ -189,7 +199,7 @@ export class Connector {
     } catch (error) {
       // `pg` leaves the socket open, and the server would keep a process for it.
       client.connection.stream.destroy()
-      throw new FailedLogin(login, this.#onFailure(login, error))
+      throw new FailedLogin(login, this.#onFailure(login, login.guard.refusal ?? error))
     } finally {
       clearTimeout(login.timer)
       login.ended.abort()
@@ -261,9 +271,9 @@ function modeAfter(
   config: PostgresAddress['config'],
   error: unknown,
 ): Server['sslMode'] | undefined {
-  if (sslMode === 'allow' && sqlStateOf(error) === '28000') return 'require'
+  if (sslMode === 'allow' && (sqlStateOf(error) === '28000' || isUnsafeLogin(error))) return 'require'
   if (config.sslMode !== 'prefer' || server.sslMode === 'require' || server.host.startsWith('/')) return undefined
-  if (sslMode === 'disable') return isNotAdmitted(error) ? 'prefer' : undefined
+  if (sslMode === 'disable') return isNotAdmitted(error) || isUnsafeLogin(error) ? 'prefer' : undefined
   return isWithoutTls(error) || (isNotAdmitted(error) && config.tls.ca === undefined) ? 'disable' : undefined
 }
 
@@ -276,7 +286,7 @@ function warnIfUnchecked({ server, sslMode }: Login, config: PostgresAddress['co
   )
 }
 
-function tlsOf(sslMode: Server['sslMode'], tls: PostgresAddress['config']['tls']): object | false {
+function tlsOf(sslMode: Server['sslMode'], tls: PostgresAddress['config']['tls']): TlsOptions | false {
   if (sslMode === 'disable' || sslMode === 'allow') return false
   // Node's default depends on NODE_TLS_REJECT_UNAUTHORIZED.
   if (sslMode === 'verify-full') return { ...tls, rejectUnauthorized: true }

@@ -99,6 +99,8 @@ describe('the address of a system in PostgreSQL', () => {
     ['db/shop?schema=a";drop', /schema/],
     ['db/shop?ssl=verify-full', /write sslmode=/],
     ['db/shop?channel_binding=required', /channel_binding must be/],
+    ['db/shop?require_auth=scram', /require_auth must list/],
+    ['db/shop?require_auth=md5,!password', /require_auth must list/],
     ['db/shop?sslmode=yes', /sslmode must be/],
     ['db/shop?sslmode=verify-ca', /needs a file/],
     ['db/shop?sslrootcert=absent.pem', /sslrootcert cannot be read/],

@@ -19,6 +19,10 @@ import { accountHomeVariable } from '../../../os/user-name.ts'
 
 type SslMode = (typeof sslModes)[number]
 
+const authMethods = ['password', 'md5', 'gss', 'sspi', 'scram-sha-256', 'oauth', 'none'] as const
+/** The names that libpq's `require_auth` takes. `password` sends the password itself. */
+export type AuthMethod = (typeof authMethods)[number]
+
 export interface Server {
   readonly host: string
   readonly port: number
@@ -47,7 +51,11 @@ export interface PostgresAddress {
     readonly tlsSource: TlsSource
     readonly isTlsDirect: boolean
     /** Only on request, since the server cannot bind to every kind of certificate. */
-    readonly enableChannelBinding: boolean
+    readonly requiresChannelBinding: boolean
+    /** The methods that `require_auth` permits. Unset without that parameter. */
+    readonly authMethods: readonly AuthMethod[] | undefined
+    /** Whether `require_auth` names `password`. A remote server then gets it even if it is not verified. */
+    readonly allowsReadablePassword: boolean
   }
   readonly schema: string
   /** The URL without the password, for messages. */
@@ -75,6 +83,7 @@ const serverTimeoutMsDefault = 2_000
 const variables: Readonly<Record<string, string>> = {
   dbname: 'PGDATABASE',
   channel_binding: 'PGCHANNELBINDING',
+  require_auth: 'PGREQUIREAUTH',
   target_session_attrs: 'PGTARGETSESSIONATTRS',
 }
 
@@ -105,7 +114,8 @@ export function parsePostgresAddress(
     options: get('options'),
     serverTimeoutMs: timeoutMs > 0 ? timeoutMs : serverTimeoutMsDefault,
     isTlsDirect: choiceOf('sslnegotiation') === 'direct',
-    enableChannelBinding: choiceOf('channel_binding') === 'require',
+    requiresChannelBinding: choiceOf('channel_binding') === 'require',
+    ...authMethodsOf(get('require_auth')),
   }
   const schema = schemaOf(given.get('schema') ?? '')
   const query = schema === schemaDefault ? '' : `?schema=${schema}`
@@ -126,6 +136,23 @@ function halfIdentityOf(get: Parameters, sslMode: SslMode): string[] {
   return [
     "has sslcert without sslkey, so no client certificate is sent. Add sslkey=FILE, or name the server's authority with sslrootcert.",
   ]
+}
+
+/** As in libpq, the list names the methods that are permitted, or with "!" those that are not. */
+function authMethodsOf(
+  list: string | undefined,
+): Pick<PostgresAddress['config'], 'authMethods' | 'allowsReadablePassword'> {
+  if (list === undefined) return { authMethods: undefined, allowsReadablePassword: false }
+  const names = list.split(',')
+  const prefix = list.startsWith('!') ? '!' : ''
+  if (!names.every((name) => authMethods.some((method) => name === prefix + method)))
+    refuse(`require_auth must list some of ${authMethods.join(', ')}, either all with "!" or all without`)
+  return {
+    authMethods: authMethods.filter((method) =>
+      prefix === '' ? names.includes(method) : !names.includes(`!${method}`),
+    ),
+    allowsReadablePassword: names.includes('password'),
+  }
 }
 
 function checkedChoice(name: string, value: string | undefined): string | undefined {

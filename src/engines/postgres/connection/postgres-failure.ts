@@ -2,7 +2,7 @@
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
 import { messageOf } from '../../../base/thrown.ts'
-import type { PostgresAddress } from './postgres-address.ts'
+import type { AuthMethod, PostgresAddress } from './postgres-address.ts'
 
 /**
  * A broken connection, a shutdown, a deadlock, too many locks or connections, a standby, a time limit, a closed database,
@@ -23,6 +23,23 @@ const failedStates = /^(?:40|53|XX)/
 /** Unlike a class, a code survives the way through a host's pooler. */
 const silentLoginCode = 'SILENT_LOGIN'
 const silentStatementCode = 'SILENT_STATEMENT'
+
+/** Why Cardumen has refused a login (`login-guard.ts`), by the code of the error. */
+const unsafeLogins = {
+  READABLE_LOGIN: [
+    'is not verified, so it does not get the readable password',
+    "Write sslmode=verify-full, with your provider's authority in sslrootcert=FILE, or have the server use scram-sha-256. On a network that you trust, require_auth=password sends it anyway.",
+  ],
+  UNBOUND_LOGIN: [
+    'does not bind the login to its certificate, as channel_binding=require demands',
+    'That needs TLS and scram-sha-256, also in a pooler. If the server cannot offer them, write sslmode=verify-full instead of channel_binding.',
+  ],
+  UNLISTED_LOGIN: [
+    'uses a method of authentication that require_auth does not permit',
+    'Change the method in its pg_hba.conf, or add it to require_auth.',
+  ],
+} as const
+export type UnsafeLogin = keyof typeof unsafeLogins
 
 const waits = {
   standby: [
@@ -61,6 +78,14 @@ export function isSilentLogin(error: unknown): boolean {
   return (Object(error) as { code?: string }).code === silentLoginCode
 }
 
+export function unsafeLogin(code: UnsafeLogin, method: AuthMethod): Error {
+  return Object.assign(new Error(`its method of authentication is "${method}"`), { code })
+}
+
+export function isUnsafeLogin(error: unknown): error is { readonly code: UnsafeLogin } {
+  return Object.hasOwn(unsafeLogins, String((Object(error) as { code?: string }).code))
+}
+
 export function silentStatement(limitMs: number): Error {
   return Object.assign(new Error(`no answer for ${Math.round(limitMs)} ms`), { code: silentStatementCode })
 }
@@ -94,6 +119,7 @@ export function isWithoutTls(error: unknown): boolean {
 export function isPassing(error: unknown): boolean {
   if (error instanceof Obstacle) return true
   if (error instanceof CardumenError) return error.code === 'engine-failed' && isPassing(error.cause)
+  if (isUnsafeLogin(error)) return false
   if ([wrongLogin, noPassword, noOptions].some((text) => text.test(messageOf(error))) || isTlsRefusal(error))
     return false
   const state = sqlStateOf(error)
@@ -132,6 +158,10 @@ export function postgresFailure(cause: unknown, { label, config }: PostgresAddre
   const said = messageOf(cause instanceof AggregateError ? cause.errors[0] : cause)
   const state = sqlStateOf(cause) ?? ''
   if (cause instanceof Obstacle) return failure('engine-failed', cause.message, cause.hint)
+  if (isUnsafeLogin(cause)) {
+    const [text, hint] = unsafeLogins[cause.code]
+    return failure('engine-refused', `${text} (${said})`, hint)
+  }
   if (isTlsRefusal(cause))
     return failure(
       'engine-refused',

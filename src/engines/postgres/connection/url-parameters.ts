@@ -72,7 +72,7 @@ const synonyms: ReadonlyMap<string, string> = new Map([
 /** Real parameters that only resemble ours. The last two are in the URLs that TablePlus exports. */
 const harmlessNames: ReadonlySet<string> = new Set(['sslsni', 'sslcompression', 'name', 'tLSMode'])
 /** libpq chooses or checks the server by these. */
-const unsupportedNames: ReadonlySet<string> = new Set(['hostaddr', 'service', 'sslcrl', 'requirepeer', 'require_auth'])
+const unsupportedNames: ReadonlySet<string> = new Set(['hostaddr', 'service', 'sslcrl', 'requirepeer'])
 
 /** As in libpq, `a:1,b:2` stands for `host=a,b&port=1,2`, and the last of two values counts. @throws CardumenError `option-invalid` */
 export function parametersOf(text: string, environment: NodeJS.ProcessEnv = {}): UrlParameters {
