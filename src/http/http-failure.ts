@@ -1,8 +1,8 @@
 /** What an HTTP client learns of an error: a status, and the fields of a `CardumenError`, but never a stack. */
 import { type Executed, isCardumenError } from '../base/cardumen-error.ts'
-import type { ErrorCode } from '../base/error-codes.ts'
+import { type ErrorCode, errorCodes } from '../base/error-codes.ts'
 import { redacted } from '../base/safe-text.ts'
-import { messageOf } from '../base/thrown.ts'
+import { fieldOf, isError, messageOf } from '../base/thrown.ts'
 
 export interface Failure {
   readonly code: string
@@ -55,4 +55,31 @@ export function failureOf(error: unknown): Failure {
     return { code: error.code, message, executed: error.executed, hint: error.hint && redacted(error.hint) }
   if (error instanceof Refusal) return { code: error.code, message, executed: 'no' }
   return { code: 'internal', message, executed: 'unknown' }
+}
+
+/**
+ * What a client may learn who is not an operator. From status 500 on, the fault is not the client's, and the error's own
+ * text may name a database, a member or another user's data.
+ */
+export function publicFailureOf(error: unknown, status: number): Failure {
+  const failure = failureOf(error)
+  if (status < 500 || error instanceof Refusal) return failure
+  return { code: failure.code, message: exposedMessageOf(error) ?? fixedMessageOf(error), executed: failure.executed }
+}
+
+/** Whether the error's text is kept from the client, and its code alone does not tell an operator what to fix. */
+export function needsLogging(error: unknown, status: number): boolean {
+  if (error instanceof Refusal || exposedMessageOf(error) !== undefined) return false
+  return status === 500 || isCardumenError(error, 'output-refused')
+}
+
+/** A handler marks an error for its clients with `expose`, as in Koa and the package http-errors. */
+function exposedMessageOf(error: unknown): string | undefined {
+  const thrown = isCardumenError(error, 'handler-failed') ? error.cause : undefined
+  return isError(thrown) && fieldOf(thrown, 'expose') === true ? redacted(messageOf(thrown)) : undefined
+}
+
+function fixedMessageOf(error: unknown): string {
+  if (!isCardumenError(error)) return 'The server failed.'
+  return error.code === 'handler-failed' ? 'The handler failed.' : errorCodes[error.code]
 }

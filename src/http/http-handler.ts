@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
-import { checkCount, checkDuration, checkOptionNames } from '../base/option-checks.ts'
+import { checkCount, checkDuration, checkFlag, checkOptionNames } from '../base/option-checks.ts'
 import { safeLine } from '../base/safe-text.ts'
 import { defaultTimeoutMs } from '../kernel/calls/calls.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
@@ -16,7 +16,7 @@ import { hasRights, rightsOf, rightsText } from '../kernel/capabilities/rights.t
 import { type Client, hasState, type Operations, type Service } from '../kernel/service.ts'
 import { Standard } from '../kernel/standard/standard-service.ts'
 import type { System } from '../services/system.ts'
-import { type Operation, sendFailure, sendJson, sendResult, sendStream } from './http-responses.ts'
+import { logFailure, type Operation, sendFailure, sendJson, sendResult, sendStream } from './http-responses.ts'
 import { readBytes, readJson } from './argument.ts'
 import { bearerOf, checkToken, hashOf, presentedCapability } from './bearer.ts'
 import { Refusal, statusOf } from './http-failure.ts'
@@ -30,6 +30,11 @@ import { revived } from './revived-value.ts'
 
 /** The options of `httpHandler`. */
 export interface HttpOptions extends OpenApiOptions {
+  /**
+   * Answers clients on this machine without credentials, in place of `token` and `acceptCapabilities`. Behind a proxy on
+   * this machine, that may be everyone. Default false.
+   */
+  readonly acceptLoopback?: boolean | undefined
   /** The path below which it answers, such as `/api/`. Default `/`. */
   readonly path?: string | undefined
   /** Host names, without a port, under which it answers. `localhost` and IP addresses are always accepted. */
@@ -59,7 +64,7 @@ const headers = new Map([
 ])
 
 /**
- * Without `token` or `acceptCapabilities`, it answers only clients on this machine.
+ * Needs `token`, `acceptCapabilities` or `acceptLoopback`, since it cannot tell who reaches the server that it is part of.
  * @throws CardumenError `option-invalid`, `name-invalid`.
  */
 export function httpHandler(system: System, service: Service, options: HttpOptions = {}): HttpHandler {
@@ -118,7 +123,10 @@ class ServiceServer {
       // Other credentials would not help a client if the capability of the target is refused.
       const isPresented = this.#options.acceptCapabilities === true && bearerOf(request)?.startsWith('cap:') === true
       const isOfTarget = status === 401 && !(error instanceof Refusal) && !isPresented
-      sendFailure(response, error, isOfTarget ? 502 : status, this.#operations.get(below?.split('/').at(-1) ?? ''))
+      const operation = this.#operations.get(below?.split('/').at(-1) ?? '')
+      const subject = `An HTTP call of ${operation?.subject ?? this.#service.name}`
+      if (!response.destroyed) logFailure(this.#system, subject, error, status)
+      sendFailure(response, error, isOfTarget ? 502 : status, operation)
     })
   }
 
@@ -282,7 +290,7 @@ function usesTarget({ token, acceptCapabilities }: HttpOptions): boolean {
 
 function checkOptions(service: Service, options: HttpOptions): void {
   if (typeof service?.operations !== 'object') throw invalidOption('service', typeof service, 'from defineService')
-  checkOptionNames('httpHandler', options, httpOptionNames)
+  checkOptionNames('httpHandler', options, [...httpOptionNames, 'acceptLoopback'])
   const { target, acceptCapabilities = false, path = '/', hosts = [], timeoutMs = 0, bodyBytesMax = 1 } = options
   const refuse = (message: string): never => {
     throw new CardumenError('option-invalid', message)
@@ -299,5 +307,13 @@ function checkOptions(service: Service, options: HttpOptions): void {
   if (target === undefined && usesTarget(options) && hasState(service))
     refuse(
       `${service.name} has durable objects: give the path of one as the target, or a directory that ends with "/".`,
+    )
+  const { acceptLoopback = false } = options
+  checkFlag('acceptLoopback', acceptLoopback)
+  if (acceptLoopback && needsCredentials(options))
+    refuse('With a token or capabilities, every client needs them; leave out acceptLoopback.')
+  if (!acceptLoopback && !needsCredentials(options))
+    refuse(
+      `Say who may call ${service.name}: pass token or acceptCapabilities, or acceptLoopback: true if no proxy leads to this server.`,
     )
 }

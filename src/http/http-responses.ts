@@ -2,9 +2,10 @@
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { isCardumenError } from '../base/cardumen-error.ts'
-import { redacted, visible } from '../base/safe-text.ts'
+import { redacted, safeLine, visible } from '../base/safe-text.ts'
 import type { OperationDefinition } from '../kernel/service.ts'
-import { failureOf, statusOf } from './http-failure.ts'
+import type { System } from '../services/system.ts'
+import { failureOf, needsLogging, publicFailureOf, statusOf } from './http-failure.ts'
 import type { ResultWriter } from './result-json.ts'
 
 export const mediaTypes = {
@@ -72,13 +73,21 @@ export function sendFailure(
   if (response.headersSent) return void response.destroy()
   if (status === 401 && !response.hasHeader('www-authenticate')) response.setHeader('www-authenticate', 'Bearer')
   if (status === 413) response.setHeader('connection', 'close')
-  sendJson(response, status, failureJsonOf(error, operation))
+  sendJson(response, status, failureJsonOf(error, status, operation))
+}
+
+/** Gives the operator the text of an error that the client does not get. */
+export function logFailure(system: System, subject: string, error: unknown, status: number): void {
+  if (!needsLogging(error, status)) return
+  const { code, message } = failureOf(error)
+  system.internals.member.background.warn(safeLine(`${subject} failed: [${code}] ${message}`))
 }
 
 /**
  * Takes the next item only when the client has room for it. The status waits for the first item, so that a call that
  * is refused gets the status of its error.
  * @param signal - the one that cancels the call.
+ * @throws the stream's error, also after it has sent that as the last frame.
  */
 export async function sendStream(
   response: ServerResponse,
@@ -96,8 +105,10 @@ export async function sendStream(
       if (!begun().write(framing.item(item, operation.results))) await drained(response, signal)
     begun().end(framing.end)
   } catch (error) {
-    if (!response.headersSent || framing.error === undefined || response.writableNeedDrain) throw error
-    if (!response.writableEnded) response.end(framing.error(failureJsonOf(error, operation)))
+    const isOpen = response.headersSent && !response.writableEnded && !response.writableNeedDrain
+    if (isOpen && framing.error !== undefined)
+      response.end(framing.error(failureJsonOf(error, statusOf(error), operation)))
+    throw error
   }
 }
 
@@ -116,12 +127,12 @@ function send(response: ServerResponse, status: number, type: string, body: stri
 }
 
 /** Clients tell a handler's own errors apart by their name or code. Their other fields stay in the system. */
-function failureJsonOf(error: unknown, operation: Operation | undefined): string {
+function failureJsonOf(error: unknown, status: number, operation: Operation | undefined): string {
   const thrown = isCardumenError(error, 'handler-failed') ? error.cause : undefined
   const { name, code } = (thrown ?? {}) as { readonly name?: unknown; readonly code?: unknown }
   const shown = (field: unknown): string | undefined => (typeof field === 'string' ? redacted(field) : undefined)
   const cause = thrown === undefined ? undefined : { name: shown(name), code: shown(code) }
-  const failure = failureOf(error)
+  const failure = publicFailureOf(error, status)
   const isNamed = operation === undefined || failure.message.includes(operation.subject)
   const message = isNamed ? failure.message : `${operation.subject}: ${failure.message}`
   return visible(JSON.stringify({ ...failure, message, operation: operation?.name, cause }))

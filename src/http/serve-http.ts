@@ -8,7 +8,7 @@ import { handlerOptionsOf, listen, type ListenOptions } from './http-listener.ts
 import { isLoopbackAddress } from './request-source.ts'
 
 /** The options of `serveHttp`. */
-export interface ServeHttpOptions extends Omit<HttpOptions, 'path'>, ListenOptions {}
+export interface ServeHttpOptions extends Omit<HttpOptions, 'path' | 'acceptLoopback'>, ListenOptions {}
 
 /** A listener that `serveHttp` or `serveDav` has started. */
 export interface ServedHttp extends AsyncDisposable {
@@ -21,7 +21,12 @@ export interface ServedHttp extends AsyncDisposable {
 /** @throws CardumenError `option-invalid`, also if it cannot listen, or for an address beyond loopback without credentials. */
 export async function serveHttp(system: System, service: Service, options: ServeHttpOptions = {}): Promise<ServedHttp> {
   const { listen: address } = options
-  const handler = httpHandler(system, service, handlerOptionsOf('serveHttp', options, httpOptionNames))
+  const handlerOptions = handlerOptionsOf('serveHttp', options, httpOptionNames)
+  const handler = httpHandler(system, service, {
+    ...handlerOptions,
+    // The port serves nothing else, so no proxy leads to it by accident.
+    acceptLoopback: !needsCredentials(options),
+  })
   if (address && !isLoopbackAddress(address) && !needsCredentials(options))
     throw new CardumenError(
       'option-invalid',

@@ -90,7 +90,11 @@ describe('a service over HTTP', withCurl, () => {
         undescribed: (value) => value,
         reset: () => undefined,
         fail(message) {
-          throw Object.assign(new RangeError(message), { code: 'sold-out', secret: 'hidden' })
+          throw Object.assign(new RangeError(message), {
+            code: 'sold-out',
+            secret: 'hidden',
+            expose: message !== 'internal',
+          })
         },
         hang: (_, { signal }) =>
           new Promise((resolve) => {
@@ -231,7 +235,25 @@ describe('a service over HTTP', withCurl, () => {
     assert.equal(await refusal(send('GET', `${url}openapi.json`, { 'x-long': 'x'.repeat(17_000) })), '431 too-large no')
   })
 
-  it("tells of a handler's error, without its stack, its other fields or a capability", async () => {
+  it("gives the text of a server's error to the log, and not to the client", async (test) => {
+    const warned = test.mock.method(system.internals.member.background, 'warn', () => undefined)
+    const answers = [
+      await post(`${url}fail`, '"internal"'),
+      await post(`${url}count`, '{"to":0,"fails":true}'),
+      await post(`${url}count`, '{"to":1,"fails":true}'),
+      await post(`${url}count`, '{"to":1,"fails":true}', { accept: 'text/event-stream' }),
+    ]
+    for (const answer of answers) assert.match(answer, /"message":"sample\.\w+: The handler failed\."/)
+    assert.doesNotMatch(answers.join(), /internal|lost count/)
+    assert.match(answers[0] ?? '', /"cause":\{"name":"RangeError","code":"sold-out"\}/)
+    assert.deepEqual(
+      warned.mock.calls.map((call) => /internal|lost count/.exec(String(call.arguments[0]))?.[0]),
+      ['internal', 'lost count', 'lost count', 'lost count'],
+    )
+    assert.doesNotMatch(await post(`${await serve(test, { target: 'absent' })}hang`), /absent/)
+  })
+
+  it('tells of an error that a handler exposes, without its stack, its other fields or a capability', async () => {
     const answer = await post(`${url}fail`, JSON.stringify(`no ${Capability.toText(served.capability)}`))
     assert.equal(await refusal(Promise.resolve(answer)), '500 handler-failed yes')
     assert.match(answer, /no cap:….*"cause":\{"name":"RangeError","code":"sold-out"\}\}$/)
@@ -358,7 +380,7 @@ describe('a service over HTTP', withCurl, () => {
   })
 
   it("works below a path of the user's server, also behind a body parser", async (test) => {
-    using handler = httpHandler(system, Sample, { path: '/api' })
+    using handler = httpHandler(system, Sample, { path: '/api', acceptLoopback: true })
     const server = createServer((incoming, response) => {
       const parsed = incoming.method === 'POST' ? json(incoming) : Promise.resolve()
       void parsed.then((body) => handler(Object.assign(incoming, { body }), response, () => response.end('mine')))
@@ -385,6 +407,13 @@ describe('a service over HTTP', withCurl, () => {
     ] as const)
       await assert.rejects(serveHttp(system, Sample, options as ServeHttpOptions), { code: 'option-invalid', message })
     assert.throws(() => httpHandler(system, Account), /durable objects/)
+    for (const [options, message] of [
+      [undefined, /Say who may call sample/],
+      [{ acceptCapabilities: false, acceptLoopback: false }, /Say who may call sample/],
+      [{ acceptLoopback: 'false' as never }, /acceptLoopback/],
+      [{ acceptLoopback: true, token }, /leave out acceptLoopback/],
+    ] as const)
+      assert.throws(() => httpHandler(system, Sample, options), { code: 'option-invalid', message })
   })
 
   it('has a valid OpenAPI 3.1 document, whose references all lead somewhere', async () => {

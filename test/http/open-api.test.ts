@@ -196,7 +196,8 @@ describe('the OpenAPI document and the wire', () => {
     assert.ok((await served.post('many', sent)).startsWith(`200 {"item":${sent}}`))
   })
 
-  it('turn a result that has no form in the document into an error that names its path', async () => {
+  it('turn a result that has no form in the document into an error, and log its path', async (test) => {
+    const warned = test.mock.method(system.internals.member.background, 'warn', () => undefined)
     const numbers = describedAs({ type: 'object', required: ['a'], properties: { a: { type: 'number' } } })
     for (const [output, result, answer] of [
       [numbers, { a: Infinity }, /^502 .*output-refused.*result\.a is Infinity/],
@@ -207,7 +208,10 @@ describe('the OpenAPI document and the wire', () => {
       [z.instanceof(Date), new Date(NaN), /^502 .*result is a date/],
     ] as const) {
       await using served = await serving(z.void(), output, () => result)
-      assert.match(await served.post('one'), answer)
+      warned.mock.resetCalls()
+      const text = await served.post('one')
+      assert.doesNotMatch(text, /result[.[]\w|is a date/)
+      assert.match([text, ...warned.mock.calls.flatMap((call) => call.arguments)].join(' '), answer)
     }
   })
 

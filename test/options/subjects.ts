@@ -219,7 +219,7 @@ export async function subjectsOf(
     grant: [system, 'partner', '/file', { rights: ['read'] }],
     serveGateway: [system, { listen: '127.0.0.1' }],
     serveDav: [system, { acceptCapabilities: true }],
-    httpHandler: [system, Echo],
+    httpHandler: [system, Echo, { acceptLoopback: true }],
     serveHttp: [system, Echo],
     tokenHandler: [system],
     eventsResponse: [run, new Request('http://127.0.0.1/')],

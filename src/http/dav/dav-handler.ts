@@ -14,7 +14,7 @@ import { checkOptionNames } from '../../base/option-checks.ts'
 import { anyOutage } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import type { System } from '../../services/system.ts'
-import { sendFailure } from '../http-responses.ts'
+import { logFailure, sendFailure } from '../http-responses.ts'
 import { bearerOf, checkToken, hashOf, presentedCapability } from '../bearer.ts'
 import { Refusal, statusOf } from '../http-failure.ts'
 import type { HttpHandler } from '../http-handler.ts'
@@ -139,7 +139,9 @@ class Gateway {
       if (!request.complete) request.destroy()
     }, bodyPauseMsMax).unref()
     response.once('close', () => clearTimeout(slowBody))
-    this.#answer(request, response, url, () => slowBody.refresh()).catch((error: unknown) => refuse(response, error))
+    this.#answer(request, response, url, () => slowBody.refresh()).catch((error: unknown) =>
+      refuse(this.#system, response, error),
+    )
   }
 
   close(): void {
@@ -235,8 +237,9 @@ function secretOf(request: IncomingMessage): string {
         .replace(/^[^:]*:/, '')
 }
 
-function refuse(response: ServerResponse, error: unknown): void {
+function refuse(system: System, response: ServerResponse, error: unknown): void {
   const status = (isCardumenError(error) ? statusByCode[error.code] : undefined) ?? statusOf(error)
+  if (!response.destroyed) logFailure(system, 'A WebDAV request', error, status)
   if (response.headersSent) return sendFailure(response, error, status)
   if (status === 304) {
     response.writeHead(status).end()
