@@ -19,7 +19,7 @@ let location = {}
 if (!process.argv.includes('--joined')) {
   const home = await mkdtemp(joinPath(tmpdir(), 'matrix-'))
   stack.defer(() => rm(home, { recursive: true, force: true }))
-  location = { home, engine: '' }
+  location = { home, engine: 'sqlite' }
   stack.defer(async () => void (await down(location)))
   await up({ ...location, members: 3, threads: 1 })
 }

@@ -16,7 +16,7 @@ await using stack = new AsyncDisposableStack()
 const home = await mkdtemp(joinPath(tmpdir(), 'prices-'))
 stack.defer(() => rm(home, { recursive: true, force: true }))
 // A system of its own, even if CARDUMEN_ENGINE names a database.
-const location = { home, engine: '' }
+const location = { home, engine: 'sqlite' }
 stack.defer(async () => void (await down(location)))
 await up({ ...location, members: 2 })
 const system = stack.use(await join(location))

@@ -32,17 +32,23 @@ for (const encoding of ['utf8', 'utf16le'] as const)
     await assert.rejects(choosing, { stderr: /misread an environment file/ })
   })
 
-it('in production, SQLite gets one warning unless it was chosen', async (context) => {
+it('in production, a system in SQLite is created only if it was chosen, and then opens without the choice', async (context) => {
   await using box = new Sandbox()
   process.env['NODE_ENV'] = 'production'
   context.after(() => Reflect.deleteProperty(process.env, 'NODE_ENV'))
+  const refusal = { code: 'system-absent', message: /NODE_ENV is production/ }
+  for (const options of [{}, { engine: '' }, { create: true }])
+    await assert.rejects(
+      join({ home: box.home, ...options }).then((system) => box.use(system)),
+      refusal,
+    )
+  for (const line of ['up', 'restore a.db'])
+    assert.match((await box.run(line.split(' '), { env: { NODE_ENV: 'production' } })).stderr, refusal.message)
+  assert.ok(!existsSync(resolve(box.home, 'main', 'state.db')))
   const warn = context.mock.fn()
-  const counts: number[] = []
-  for (const engine of ['sqlite', '', undefined]) {
+  for (const engine of ['sqlite', '', undefined])
     box.use(await join({ home: box.home, engine, logger: { warn, error: warn } }))
-    counts.push(warn.mock.callCount())
-  }
-  assert.deepEqual(counts, [0, 1, 1])
+  assert.equal(warn.mock.callCount(), 0)
 })
 
 it('commands name their system, and the other one that .env names', async () => {

@@ -26,7 +26,7 @@ describe('the example applications', { ...slow, concurrency: 2 }, () => {
     assert.match(tested, /Tests +3 passed/)
     const command = ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1', '--port', '0']
 
-    const first = app.start(command)
+    const first = app.start(command, { CARDUMEN_ENGINE: 'sqlite' })
     await submit(await first.url(), 'Order', { item: 'tea' })
     await eventually(async () => assert.match(await textAt(await first.url()), /order-\S+ is waiting/))
     await first.kill('SIGKILL')

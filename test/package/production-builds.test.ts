@@ -56,7 +56,7 @@ async function checkOnEachEngine(
   shop: Shop,
 ): Promise<void> {
   for (const [name, output] of outputs) {
-    await test.test(`built by ${name}, runs on SQLite`, () => checkOrder(output, shop, {}))
+    await test.test(`built by ${name}, runs on SQLite`, () => checkOrder(output, shop, { CARDUMEN_ENGINE: 'sqlite' }))
     await test.test(`built by ${name}, runs on PostgreSQL`, needsPostgres, async () => {
       await using server = await TestPostgres.start()
       await checkOrder(output, shop, { CARDUMEN_ENGINE: server.url })

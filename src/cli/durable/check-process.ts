@@ -82,7 +82,7 @@ export class CheckProcess implements AsyncDisposable {
     this.#child = fork(siblingModule(import.meta.url, 'check-main'), {
       execPath: ownNode(),
       execArgv: [...inheritedArguments(), ...imports.map((url) => `--import=${url}`)],
-      env: { ...Object.fromEntries(inherited), CARDUMEN_HOME: this.#home },
+      env: { ...Object.fromEntries(inherited), CARDUMEN_HOME: this.#home, CARDUMEN_ENGINE: 'sqlite' },
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     })

@@ -9,6 +9,7 @@ import type { HostLocationOptions } from '../../node/hosts/host-location.ts'
 import type { PackingOptions } from '../../node/operations/backup-contents.ts'
 import type { RestoredWork } from '../../node/operations/restored-work.ts'
 import { engineAddressOf, hasState, isEnrolled, stateFolderOf } from '../../node/local/state-folder.ts'
+import { checkSqliteIsMeant } from '../../node/local/setting-warnings.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, jsonOption, option, type StandardOptions } from '../shell/command.ts'
 import { adviseNewHost, engineCaOption, passwordOption, hostLocationOptions } from '../hosts/host-options.ts'
@@ -97,6 +98,7 @@ export const restoreCommand = defineCommand({
     const folder = stateFolderOf({ ...options, engine })
     const isEtcd = engine === undefined ? isEnrolled(folder) : !isPostgresAddress(engine)
     if (!isEtcd) refuseEnrolment(options)
+    if (!isEtcd && engine === undefined) checkSqliteIsMeant({}, folder)
     await announceSystem({ ...options, engine })
     const restored = await withProgress(async (copying): Promise<RestoreResult> => {
       const all = { ...options, ...copying, folder, onNote: note, revives: options.engine !== undefined }

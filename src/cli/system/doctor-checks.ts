@@ -28,7 +28,13 @@ import { systemFormat } from '../../engines/system-format.ts'
 import { isSqliteSound } from '../../os/node-version.ts'
 import { hostOf, openEngine } from '../../node/joining/open-engine.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
-import { isEnrolled, networkFileSystem, postgresAddressOf, stateFolderOf } from '../../node/local/state-folder.ts'
+import {
+  engineAddressOf,
+  isEnrolled,
+  networkFileSystem,
+  postgresAddressOf,
+  stateFolderOf,
+} from '../../node/local/state-folder.ts'
 import { unreadableRows } from '../../services/durable/runs/read/inspect.ts'
 import { nodeAtBoot } from '../hosts/boot-service.ts'
 import type { StandardOptions } from '../shell/command.ts'
@@ -239,7 +245,7 @@ function disk(folder: string): Result {
 
 async function engine(folder: string): Promise<Result> {
   const host = await hostOf(folder)
-  await using opened = await openEngine(folder, host, { raisesFormat: false })
+  await using opened = await openEngine(folder, host, { engine: engineAddressOf({}) ?? 'sqlite', raisesFormat: false })
   const key = `doctor/${process.pid}`
   const timesMs: number[] = []
   for (let count = 0; count < commitsMeasured; count++) {

@@ -27,7 +27,7 @@ export interface MemberTask {
   readonly location: {
     readonly home: string
     readonly system: string
-    readonly engine: ''
+    readonly engine: 'sqlite'
     readonly leaseTtlMs: number
   }
 }
@@ -44,7 +44,7 @@ export async function runInProcesses(word: string, variant: Variant, options: Pr
   const location = {
     home: mkdtempSync(joinPath(tmpdir(), 'cardumen-lab-')),
     system: 'lab',
-    engine: '' as const,
+    engine: 'sqlite' as const,
     leaseTtlMs,
   }
   const folders = [location.home]

@@ -8,7 +8,7 @@ import { copyVariable } from '../../services/compute/keeper/interface.ts'
 import type { HostFile } from '../hosts/host-file.ts'
 import { engineAddressOf, stateFolderOf } from '../local/state-folder.ts'
 import { logOf, type MemberLog } from '../local/logger.ts'
-import { warnOfImplicitSqlite, warnOfMisspeltVariables, warnOfSystemName } from '../local/setting-warnings.ts'
+import { warnOfMisspeltVariables, warnOfSystemName } from '../local/setting-warnings.ts'
 import { type RoleSwitches, switchesOf } from '../local/role-switches.ts'
 import type { JoinOptions, RoleOptions } from './join-options.ts'
 import { type EngineOptions, hostOf } from './open-engine.ts'
@@ -49,17 +49,14 @@ export async function joinSettingsOf(options: RoleOptions, thread: JobThread | u
   const enrolment = await hostOf(folder)
   const { role = 'program', command } = options
   const switches = switchesOf(role, command)
-  const { takesWork, raisesFormat } = switches
   // If another process or thread has started this member, it has chosen the system and printed the warnings.
   const isStarted = thread?.owner !== undefined || text !== undefined || switches.isSupervised
   if (!isStarted) warnOfMisspeltVariables()
-  if (!isStarted && takesWork && address === undefined && enrolment === undefined)
-    warnOfImplicitSqlite(options, folder, log)
   const create = thread?.owner === undefined && options.create
   const engineOptions = {
     ...options,
     create,
-    raisesFormat,
+    raisesFormat: switches.raisesFormat,
     servesPrograms: isStarted && role === 'mount',
     password,
     warn: switches.logsProblems ? log.warn : undefined,

@@ -1,15 +1,14 @@
 /** Chooses the engine of a state folder or an address, and opens it. PostgreSQL and etcd are loaded only where they are used. */
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { Password, SharedPassword } from '../../engines/shared-password.ts'
-import { sizeOf, stateFiles } from '../../engines/sqlite/state-files.ts'
 import { openSqliteEngine } from '../../engines/sqlite/sqlite-engine.ts'
 import { openConverted } from '../conversion/open-converted.ts'
 import type { JobThread } from '../jobs/job-thread.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { HostFile } from '../hosts/host-file.ts'
-import { engineAddressOf, engineVariable, hasState, isEnrolled, isPostgresFolder } from '../local/state-folder.ts'
-import { createsByDefault } from '../local/setting-warnings.ts'
+import { engineAddressOf, engineVariable, isEnrolled, isPostgresFolder } from '../local/state-folder.ts'
+import { checkSqliteIsMeant, createsByDefault, hasSqliteSystem } from '../local/setting-warnings.ts'
 import { ownLevel } from '../../base/version.ts'
 import type { JoinOptions } from './join-options.ts'
 
@@ -67,12 +66,14 @@ async function openAsStored(folder: string, host: HostFile | undefined, options:
     throw new CardumenError('option-invalid', `${folder} belongs to a system in PostgreSQL, but there is no URL.`, {
       hint: `Give it in ${engineVariable}, or in the option engine.`,
     })
-  // An empty file counts as no system, since a failed copy leaves one.
-  if (address === undefined && !creates && (!hasState(folder) || sizeOf(stateFiles(folder).database) === 0))
+  if (address === undefined && !creates && !hasSqliteSystem(folder))
     throw new CardumenError('system-absent', `There is no system in ${folder}, and this process may not create one.`, {
       hint: `Check ${engineVariable} and CARDUMEN_HOME. To create it, join once without create: false and CARDUMEN_CREATE=no.`,
     })
-  if (address === undefined) return await openSqliteEngine({ folder, signal })
+  if (address === undefined) {
+    checkSqliteIsMeant(location, folder)
+    return await openSqliteEngine({ folder, signal })
+  }
   const { openHostEngine, openUnenrolledEngine } = await import('../hosts/host-engine.ts')
   if (host === undefined) return await openUnenrolledEngine(folder, address, signal, creates)
   return await openHostEngine(folder, { ...host, engine: { ...host.engine, address } }, signal)

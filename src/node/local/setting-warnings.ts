@@ -1,9 +1,10 @@
 /** Whether a process may create its system, and warnings of settings that may select another system than was meant. */
-import { invalidOption } from '../../base/cardumen-error.ts'
+import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { intendedName } from '../../base/misspelling.ts'
 import { warnOnce } from '../../base/option-checks.ts'
+import { sizeOf, stateFiles } from '../../engines/sqlite/state-files.ts'
 import type { MemberLog } from './logger.ts'
-import { choosesSqlite, engineVariable, isPostgresFolder, type SystemLocation } from './state-folder.ts'
+import { choosesSqlite, engineVariable, hasState, isPostgresFolder, type SystemLocation } from './state-folder.ts'
 import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
 
 const prefix = 'CARDUMEN_'
@@ -13,7 +14,6 @@ const leavingMs = 2_000
 const createVariable = 'CARDUMEN_CREATE'
 /** The variables that choose where data goes, without their prefix. */
 const selectingVariables = ['ENGINE', 'HOME', 'SYSTEM', 'CONTENTS', 'CREATE']
-let hasWarnedOfSqlite = false
 
 /** For a process without the option `create`. @throws CardumenError `option-invalid`. */
 export function createsByDefault(): boolean {
@@ -23,6 +23,27 @@ export function createsByDefault(): boolean {
   throw invalidOption(createVariable, text, 'yes or no')
 }
 
+/** An empty file counts as no system, since a failed copy leaves one. */
+export function hasSqliteSystem(folder: string): boolean {
+  return hasState(folder) && sizeOf(stateFiles(folder).database) > 0
+}
+
+/**
+ * Production creates a system in SQLite only if that was chosen. An empty address or a state folder does not count as a
+ * choice, because a deployment that has lost its URL has those too.
+ * @throws CardumenError `system-absent`.
+ */
+export function checkSqliteIsMeant(options: SystemLocation, folder: string): void {
+  if (process.env['NODE_ENV'] !== 'production' || choosesSqlite(options) || hasSqliteSystem(folder)) return
+  throw new CardumenError(
+    'system-absent',
+    `NODE_ENV is production, no engine is set, and there is no system in ${folder}. A new one would be lost with that folder.`,
+    {
+      hint: `Set ${engineVariable} or the option engine to a URL of PostgreSQL, or to "sqlite" if the folder is kept.`,
+    },
+  )
+}
+
 export function warnOfMisspeltVariables(): void {
   for (const name of Object.keys(process.env)) {
     if (!name.toUpperCase().startsWith(prefix)) continue
@@ -30,18 +51,6 @@ export function warnOfMisspeltVariables(): void {
     if (meant !== undefined && process.env[prefix + meant] === undefined)
       warnOnce('CARDUMEN_UNKNOWN_VARIABLE', `The variable ${name} is ignored.`, () => `Did you mean ${prefix}${meant}?`)
   }
-}
-
-/**
- * Warns if production uses SQLite without having chosen it. An empty address or a state folder does not count as a
- * choice, because a deployment that has lost its URL has those too.
- */
-export function warnOfImplicitSqlite(options: SystemLocation, folder: string, { warn }: MemberLog): void {
-  if (hasWarnedOfSqlite || process.env['NODE_ENV'] !== 'production' || choosesSqlite(options)) return
-  hasWarnedOfSqlite = true
-  warn(
-    `NODE_ENV is production and no engine is set, so the state is in SQLite in ${folder}, and is lost with that folder. Set ${engineVariable} or the option engine to a URL of PostgreSQL, or to "sqlite" to choose this on purpose.`,
-  )
 }
 
 export function warnOfSystemName(

@@ -34,7 +34,8 @@ const postgresFolderName = /^postgres-[0-9a-f]{12}$/
 export interface SystemLocation {
   /**
    * The URL of a system in PostgreSQL, such as `postgres://app:secret@db/shop`; default `CARDUMEN_ENGINE`. Without either, or if
-   * it is empty, the state folder decides: SQLite, or the etcd in which it is enrolled. `sqlite` chooses SQLite on purpose.
+   * it is empty, the state folder decides: SQLite, or the etcd in which it is enrolled. `sqlite` chooses SQLite on purpose,
+   * which a new system needs if `NODE_ENV` is `production`.
    *
    * It may also be the address of a system in etcd, such as `etcd://a:2379,b:2379/shop`. On an enrolled host that replaces the
    * stored endpoints. Elsewhere etcd must need no password, and all members must be on this machine.
