@@ -349,6 +349,9 @@ export interface QueueLimits {
   readonly keepSlot?: boolean
 }
 
+/** The limits that a declaration names. Null removes one, and the others stay as they are. */
+export type NamedLimits = { readonly [Name in keyof QueueLimits]?: QueueLimits[Name] | null }
+
 /** Each replaces `perGroup` or `ratePerGroup`. The concurrency may be Infinity. */
 export interface GroupLimits {
   readonly concurrency?: number
@@ -364,7 +367,8 @@ export interface QueueSettings {
 }
 
 export type QueueChange =
-  | { readonly kind: 'limit'; readonly limits: QueueLimits }
+  /** Replaces all limits, or `only` some, so that changes of different limits never undo each other. */
+  | { readonly kind: 'limit'; readonly limits: QueueLimits; readonly only?: readonly (keyof QueueLimits)[] }
   /** Without limits, the group has those of the queue again. */
   | { readonly kind: 'limit-group'; readonly group: string; readonly limits: GroupLimits }
   /** If pauses overlap, the latest end counts. */

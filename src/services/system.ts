@@ -617,8 +617,8 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * A queue for durable runs, named by a path or by its capability. A path is created at first use. `options` replace
-   * its limits for the whole system; without them it keeps the limits that it has.
+   * A queue for durable runs, named by a path or by its capability. A path is created at first use. `options` change
+   * the limits that they name for the whole system, and `null` removes one. `serve`, `workOff` and `close` wait until they are stored.
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   queue(target: string | Capability, options?: QueueOptions): Queue {

@@ -16,6 +16,7 @@ import type { Member } from '../kernel/member.ts'
 import { settlesWithin, sleep } from '../kernel/sleep.ts'
 import type { Cancel } from '../platform/clock.ts'
 import { retryInBackground } from '../store/retry.ts'
+import type { Queues } from './durable/queues/client.ts'
 import type { QueueServer } from './durable/queues/server.ts'
 import type { DurableServer } from './durable/runs/claim/server.ts'
 import { storeWorkedOff } from './durable/runs/client.ts'
@@ -35,6 +36,7 @@ const leaseMarginMs = 1_000
 export interface WorkOffParts {
   readonly member: Member
   readonly durableServer: DurableServer
+  readonly queues: Queues
   readonly queueServer: QueueServer
   readonly scheduleServer: ScheduleServer
   /** Resolves to whether all committed staged writes have taken effect. */
@@ -140,6 +142,7 @@ export class WorkOff {
     const { member, durableServer, queueServer, scheduleServer } = this.#parts
     const { signal } = this.#stopper
     const beganAtMs = member.clock.wallMs()
+    await this.#parts.queues.untilDeclared()
     const modules = await durableServer.offeredModules()
     const isApplied = await this.#parts.applyStaged()
     const upkeep = await durableServer.upkeep.catchUp(modules, durableServer.table.takenCount > 0, signal)

@@ -1,7 +1,7 @@
 /** Reads of runs, parts, settings and endings, and the removal of expired runs. Filters are left to the model. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Ending, PartRange, RunStore } from '../../src/platform/run-store.ts'
+import type { Ending, PartRange, QueueLimits, RunStore } from '../../src/platform/run-store.ts'
 import { bytes } from './engine-assertions.ts'
 import { assertSame, done, hourMs, keysOf, type RunBed } from './run-store-bed.ts'
 
@@ -101,6 +101,22 @@ export function describeReads(bed: RunBed): void {
           [true, 1],
         ]),
       )
+    })
+
+    it('a change of only some limits sets or removes those, and leaves the others', async () => {
+      const [rate, other] = [
+        { calls: 2, perMs: 3 },
+        { calls: 4, perMs: 5 },
+      ]
+      const before = { concurrency: 1, perGroup: 1, rate, ratePerGroup: rate, keepSlot: true }
+      for (const name of ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'] as const)
+        for (const limits of [{}, { concurrency: 2, perGroup: 3, rate: other, ratePerGroup: other }] as QueueLimits[]) {
+          await bed.limit(before)
+          await bed.store.changeQueue(bed.queue, { kind: 'limit', limits, only: [name] })
+          assertSame(await bed.other.runs.queues([bed.queue]), [
+            { limits: { ...before, [name]: limits[name] }, groupLimits: [] },
+          ])
+        }
     })
 
     it('a forgotten queue has no settings, and keeps its runs', async () => {

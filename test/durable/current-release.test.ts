@@ -103,6 +103,14 @@ it('the limits of system.queue stay until the current release is served again', 
     assert.equal(await concurrencyIn(web), 1)
   }))
 
+it('the limits of a work leave those that it does not name', () =>
+  play(async (world, web) => {
+    await web.queue(queue, { concurrency: 7, perGroup: 3 }).describe()
+    await serve(world, 'm1', 1)
+    await world.sleep(settleMs)
+    assert.partialDeepStrictEqual(await web.queue(queue).describe(), { concurrency: 1, perGroup: 3 })
+  }))
+
 it('without releases, the later defaults hold, and a queue that they have left keeps its limits', () =>
   play(async (world, web) => {
     const moved = defineWork('jobs', functions, {

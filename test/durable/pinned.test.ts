@@ -65,7 +65,7 @@ describe('a pinned function of a work', () => {
     const system = await deployment.serve('2')
     await system.queue(queue).resume()
     await until(async () => (await system.queue(queue).describe()).waiting === keys.length, 'the jobs to be set aside')
-    await system.queue(queue, { concurrency: 1 }).describe()
+    await system.queue(queue, { concurrency: 1, rate: null }).describe()
     await deployment.serve('1')
     for (const key of keys) assert.equal(await system.runs.get(key).result(), '1')
   })

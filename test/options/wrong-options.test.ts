@@ -146,14 +146,12 @@ it('an option that cannot be meant gets one warning, and keeps its meaning', asy
     [() => send.with({ backoff: { initialMs: 5 } }).start(), /^backoff has no effect.*$/],
     [() => new RetryAfterError('busy', NaN), /^retryAfter is NaN, so the backoff applies.*$/],
     [() => queue.pause({ untilMs: Date.now() / 1000 }), /^untilMs looks like a duration.*$/],
-    [() => system.queue('/queue', { concurrency: undefined }).describe(), /^concurrency is undefined.*$/],
   ]
   for (const [call, expected] of cases) {
     await call()
     await call()
     assert.match(warnings.splice(0).join('\n'), expected)
   }
-  assert.notEqual((await queue.describe()).concurrency, 2)
 })
 
 function* casesOf(kind: 'numbers' | 'names', subjectOf: (name: string) => Subject | undefined): Generator<Case> {

@@ -2620,13 +2620,13 @@ begin
       perform @.save_tally(given.id, budget, effects.version);
     when 'limit', 'forget' then
       update @.queues
-      set concurrency = given.concurrency,
-      rate_calls = given.rate_calls,
-      rate_ms = given.rate_ms,
-      group_concurrency = given.group_concurrency,
-      group_rate_calls = given.group_rate_calls,
-      group_rate_ms = given.group_rate_ms,
-      keep_slot = given.keep_slot
+      set concurrency = case when not (change -> 'only') ? 'concurrency' then concurrency else given.concurrency end,
+      rate_calls = case when not (change -> 'only') ? 'rate' then rate_calls else given.rate_calls end,
+      rate_ms = case when not (change -> 'only') ? 'rate' then rate_ms else given.rate_ms end,
+      group_concurrency = case when not (change -> 'only') ? 'perGroup' then group_concurrency else given.group_concurrency end,
+      group_rate_calls = case when not (change -> 'only') ? 'ratePerGroup' then group_rate_calls else given.group_rate_calls end,
+      group_rate_ms = case when not (change -> 'only') ? 'ratePerGroup' then group_rate_ms else given.group_rate_ms end,
+      keep_slot = case when not (change -> 'only') ? 'keepSlot' then keep_slot else given.keep_slot end
       where id = given.id;
   end case;
   if kind = 'forget' then

@@ -1,6 +1,6 @@
 /** What a store keeps of a queue beside its runs, and how a `QueueChange` changes it. */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { GroupLimits, QueueChange, QueueLimits, QueueSettings } from '../run-store.ts'
+import type { GroupLimits, NamedLimits, QueueChange, QueueLimits, QueueSettings } from '../run-store.ts'
 
 export interface QueueState {
   readonly limits: QueueLimits
@@ -16,8 +16,11 @@ export const unchangedQueue: QueueState = { limits: {}, pausedUntilMs: 0, heldUn
 
 export function changedQueue(state: QueueState, change: StateChange): QueueState {
   switch (change.kind) {
-    case 'limit':
-      return { limits: change.limits, pausedUntilMs: state.pausedUntilMs, heldUntilMs: state.heldUntilMs }
+    case 'limit': {
+      const named = change.only?.map((name) => [name, change.limits[name] ?? null] as const)
+      const limits = named === undefined ? change.limits : changedLimits(state.limits, Object.fromEntries(named))
+      return { limits, pausedUntilMs: state.pausedUntilMs, heldUntilMs: state.heldUntilMs }
+    }
     case 'pause':
       return { ...state, pausedUntilMs: Math.max(state.pausedUntilMs, change.untilMs) }
     case 'resume':
@@ -25,6 +28,10 @@ export function changedQueue(state: QueueState, change: StateChange): QueueState
     case 'hold':
       return { ...state, heldUntilMs: change.untilMs }
   }
+}
+
+export function changedLimits(limits: QueueLimits, named: NamedLimits): QueueLimits {
+  return Object.fromEntries(Object.entries({ ...limits, ...named }).filter(([, limit]) => limit !== null))
 }
 
 /** The changes that give a new queue this state. */

@@ -525,31 +525,37 @@ export interface StepDescription {
   readonly error?: unknown
 }
 
-/** Limits for the whole system. By default there are none. */
+/**
+ * Limits for the whole system. By default there are none. A declaration changes only the limits that it names, and `null`
+ * removes one.
+ */
 export interface QueueOptions {
   /** How many jobs may run at the same time. */
-  readonly concurrency?: number | undefined
+  readonly concurrency?: number | null | undefined
   /** How many jobs of one group may run at the same time. Does not apply to jobs without a group. */
-  readonly perGroup?: number | undefined
+  readonly perGroup?: number | null | undefined
   /** At most `calls` jobs are started within any `perMs` milliseconds. */
-  readonly rate?: { readonly calls: number; readonly perMs: number } | undefined
+  readonly rate?: { readonly calls: number; readonly perMs: number } | null | undefined
   /** Like `rate`, for each group. Does not apply to jobs without a group. */
-  readonly ratePerGroup?: { readonly calls: number; readonly perMs: number } | undefined
+  readonly ratePerGroup?: { readonly calls: number; readonly perMs: number } | null | undefined
   /**
    * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps, waits or backs off.
    * Jobs that its steps add to the same queue belong to its slot. Default false.
    *
-   * Jobs that had begun before it was set take a slot at their next claim. A declaration without it frees all kept slots.
+   * Jobs that had begun before it was set take a slot at their next claim. `false` or `null` frees all kept slots.
    */
-  readonly keepSlot?: boolean | undefined
+  readonly keepSlot?: boolean | null | undefined
 }
+
+/** The limits that a queue has. */
+export type StoredLimits = { readonly [Name in keyof QueueOptions]: Exclude<QueueOptions[Name], null> }
 
 /** The limits of one group of a queue. Where a limit is left out, the queue's limit applies. */
 export interface QueueGroupLimits {
   /** Takes the place of `perGroup`. May be Infinity. */
   readonly concurrency?: number | undefined
   /** Takes the place of `ratePerGroup`. */
-  readonly rate?: QueueOptions['rate']
+  readonly rate?: StoredLimits['rate']
 }
 
 /** The number of a queue's jobs in each state. */
@@ -565,7 +571,7 @@ export interface QueueCounts {
 }
 
 /** What `Queue.describe` reports. */
-export interface QueueDescription extends QueueOptions, QueueCounts {
+export interface QueueDescription extends StoredLimits, QueueCounts {
   readonly path: string
   readonly isPaused: boolean
   /** The time at which the pause ends by itself, if it has one. */

@@ -127,7 +127,7 @@ export async function checkWorkingShop(
     // If the queue had forgotten its use, three jobs would have begun together, before this one.
     await lastIn('unlimited')
     assert.deepEqual(ranOf('rated'), ['rated-0'])
-    await system.queue('/queues/rated', { concurrency: 4 }).describe()
+    await system.queue('/queues/rated', { concurrency: 4, rate: null }).describe()
     await resultsOf(names('rated', 4))
   })
 

@@ -191,7 +191,7 @@ itOpens('0.4.0', ['sqlite', 'postgres', 'etcd', 'backup'], async (state) => {
 
   await check('a round of turns goes on where it was, except after a restore', async () => {
     assert.deepEqual(ranOf('round'), [])
-    await system.queue('/queues/round', { concurrency: 1 }).describe()
+    await system.queue('/queues/round', { concurrency: 1, rate: null }).describe()
     await until(() => ranOf('round').length === 4, 'four jobs')
     if (way !== 'backup')
       assert.deepEqual(

@@ -6,6 +6,21 @@ import { latestStartSql } from './tables-sql.ts'
 /** A queue records its endings for longer than it must, so that few calls of `endings` need a write. */
 const followedMs = endingsKeptMs * 1.2
 
+const limitColumns = [
+  ['concurrency', 'concurrency'],
+  ['rate_calls', 'rate'],
+  ['rate_ms', 'rate'],
+  ['group_concurrency', 'perGroup'],
+  ['group_rate_calls', 'ratePerGroup'],
+  ['group_rate_ms', 'ratePerGroup'],
+  ['keep_slot', 'keepSlot'],
+] as const
+
+/** A column keeps its value if the change has a list `only` that lacks its limit. */
+function assignmentOf([column, limit]: (typeof limitColumns)[number]): string {
+  return `${column} = case when not (change -> 'only') ? '${limit}' then ${column} else given.${column} end`
+}
+
 export const queueRoutines: string = `
 -- "change" has the kind of a QueueChange, or "follow", and the columns that it sets.
 create function @.change_queue(effects @.run_effects, change jsonb) returns @.run_effects language plpgsql as $$
@@ -53,13 +68,7 @@ begin
       perform @.save_tally(given.id, budget, effects.version);
     when 'limit', 'forget' then
       update @.queues
-      set concurrency = given.concurrency,
-        rate_calls = given.rate_calls,
-        rate_ms = given.rate_ms,
-        group_concurrency = given.group_concurrency,
-        group_rate_calls = given.group_rate_calls,
-        group_rate_ms = given.group_rate_ms,
-        keep_slot = given.keep_slot
+      set ${limitColumns.map(assignmentOf).join(',\n        ')}
       where id = given.id;
   end case;
   if kind = 'forget' then

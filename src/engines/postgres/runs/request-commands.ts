@@ -99,6 +99,7 @@ function columnsOf(change: QueueChange): object {
         group_rate_calls: jsonNumber(change.limits.ratePerGroup?.calls),
         group_rate_ms: jsonNumber(change.limits.ratePerGroup?.perMs),
         keep_slot: change.limits.keepSlot,
+        only: change.only,
       }
     case 'limit-group':
       return {

@@ -11,9 +11,9 @@ import {
   checkOneOf,
   checkOptionNames,
   warnOfMagnitude,
-  warnOnce,
 } from '../../../base/option-checks.ts'
 import { originalOf } from '../../../base/object-view.ts'
+import { isTemporary } from '../../../base/temporary-errors.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -21,8 +21,8 @@ import type { Engine } from '../../../platform/engine.ts'
 import { checkGroup } from '../../../platform/job-options.ts'
 import {
   type GroupLimits,
+  type NamedLimits,
   type QueueChange,
-  type QueueLimits,
   type QueueSettings,
   type Rate,
 } from '../../../platform/run-store.ts'
@@ -96,8 +96,13 @@ export interface EmptiedJob {
 }
 
 interface Declaration {
-  readonly limits: QueueLimits
+  readonly limits: NamedLimits
   readonly isStored: Promise<boolean>
+}
+
+interface FailedDeclaration {
+  readonly limits: NamedLimits
+  readonly error: CardumenError
 }
 
 /** Makes sure that the queue is listed. */
@@ -126,6 +131,8 @@ export class Queues {
   readonly #entered = new WeakSet<Resource>()
   /** The latest declaration of each queue, while it is being stored. */
   readonly #declaring = new Map<ResourceTarget, Declaration>()
+  /** The limits of each queue that could not be stored. Its next declaration includes them. */
+  readonly #failed = new Map<ResourceTarget, FailedDeclaration>()
   readonly #limits: DeclaredLimits
 
   constructor(parts: Parts) {
@@ -152,6 +159,23 @@ export class Queues {
     return queue
   }
 
+  /**
+   * Resolves when the declarations so far are stored, and tries once more those that have failed. Undefined if there is
+   * nothing to wait for.
+   */
+  untilDeclared(): Promise<void> | undefined {
+    return this.#declaring.size + this.#failed.size === 0 ? undefined : this.#finishDeclarations()
+  }
+
+  async #finishDeclarations(): Promise<void> {
+    await Promise.all(this.#declaring.values().map(({ isStored }) => isStored))
+    await Promise.all([...this.#failed.keys()].map((target) => this.#declareInOrder(target, {})))
+    const failures = [...this.#failed]
+    // A failure that no retry can cure is reported once.
+    for (const [target, { error }] of failures) if (!isTemporary(error)) this.#failed.delete(target)
+    if (failures[0] !== undefined) throw failures[0][1].error
+  }
+
   /** Checks that this process may add jobs, and makes sure that the queue is listed. */
   async idOf(target: Queue | ResourceTarget, options: RunCallOptions = {}): Promise<string> {
     if (options.timeoutMs !== undefined) checkDuration('timeoutMs', options.timeoutMs)
@@ -169,15 +193,8 @@ export class Queues {
   /** Like `idOf`, for `system.serve`. */
   async servedIdOf(path: string, use: ResourceUse = enqueue): Promise<string> {
     checkTarget(path, 'queue')
-    const { member, resources } = this.#parts
-    // A worker must be able to start while the directory's server is silent, so it asks that only for a new queue.
-    const mayRead = !this.#declaring.has(path) && resources.cached(path, 'queue', use) === undefined
-    const stored = mayRead
-      ? await request(member, { subject: `find ${path}` }, () => resources.stored(path, 'queue', use))
-      : undefined
-    if (stored === undefined) return (await this.#findDeclared(path, use, {})).id
-    await askAbout(member, stored, {}, () => enterQueue(member.engine, stored))
-    return stored.id
+    const stored = this.#declaring.has(path) ? undefined : await this.#findStored(path, use, {})
+    return (stored ?? (await this.#findDeclared(path, use, {}))).id
   }
 
   /** Unlike `idOf`, it creates no queue. */
@@ -248,6 +265,23 @@ export class Queues {
     return resource !== undefined && this.#entered.has(resource) && !this.#declaring.has(target) ? resource : undefined
   }
 
+  /**
+   * A worker must be able to start while the directory's server is silent, so it asks that only for a new queue.
+   * Undefined if the queue is new, or cached.
+   */
+  async #findStored(path: string, use: ResourceUse, options: RunCallOptions): Promise<Resource | undefined> {
+    const { member, resources } = this.#parts
+    const { signal, timeoutMs } = options
+    const mayRead = resources.cached(path, 'queue', use) === undefined
+    const stored = mayRead
+      ? await request(member, { subject: `find ${path}`, signal, timeoutMs }, () =>
+          resources.stored(path, 'queue', use),
+        )
+      : undefined
+    if (stored !== undefined) await askAbout(member, stored, options, () => enterQueue(member.engine, stored))
+    return stored
+  }
+
   async #findDeclared(target: ResourceTarget, use: ResourceUse, options: RunCallOptions): Promise<Resource> {
     const declaration = this.#declaring.get(target)
     const resource = await this.#find(target, use, options)
@@ -270,9 +304,10 @@ export class Queues {
     return resource
   }
 
-  #declareInOrder(target: ResourceTarget, limits: QueueLimits): Promise<boolean> {
+  #declareInOrder(target: ResourceTarget, limits: NamedLimits): Promise<boolean> {
     const earlier = this.#declaring.get(target)
     if (earlier !== undefined && isSameLimits(earlier.limits, limits)) return earlier.isStored
+    const isRetry = this.#failed.has(target)
     const isStored: Promise<boolean> = Promise.resolve(earlier?.isStored)
       .then(() => this.#declare(target, limits, {}))
       .then(
@@ -280,7 +315,7 @@ export class Queues {
         (error: unknown) => {
           // The next use of the queue gets the error, so it must not fail a simulation here. A notice is still needed,
           // because a worker may never use the queue again.
-          if (isUnexpected(error, []))
+          if (isUnexpected(error, []) && !isRetry)
             this.#parts.member.notices.tell(
               `The limits of a queue are not stored; its next use tries again. ${error.message}`,
             )
@@ -294,10 +329,18 @@ export class Queues {
     return isStored
   }
 
-  async #declare(target: ResourceTarget, limits: QueueLimits, options: RunCallOptions): Promise<void> {
-    const { member } = this.#parts
-    const resource = await this.#find(target, steer, options)
-    await askAbout(member, resource, options, () => this.#limits.replace(resource.id, limits))
+  async #declare(target: ResourceTarget, named: NamedLimits, options: RunCallOptions): Promise<void> {
+    const limits = { ...this.#failed.get(target)?.limits, ...named }
+    try {
+      const stored = typeof target === 'string' ? await this.#findStored(target, steer, options) : undefined
+      const resource = stored ?? (await this.#find(target, steer, options))
+      await askAbout(this.#parts.member, resource, options, () => this.#limits.declare(resource.id, limits))
+      this.#failed.delete(target)
+    } catch (error) {
+      // If the target is not a queue, there are no jobs that could exceed the limits.
+      if (isCardumenError(error) && error.code !== 'wrong-kind') this.#failed.set(target, { limits, error })
+      throw error
+    }
   }
 }
 
@@ -568,22 +611,20 @@ function askAbout<Answer>(
 
 const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-newer')
 
-/** Validates the limits, and omits those that are unset or Infinity. */
-export function checkedLimits(options: QueueOptions): QueueLimits {
+/** Validates the limits, and omits those that are undefined. Infinity and `keepSlot: false` become null. */
+export function checkedLimits(options: QueueOptions): NamedLimits {
   checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
-  const { concurrency = Infinity, perGroup = Infinity, rate, ratePerGroup, keepSlot } = options
-  checkFlag('keepSlot', keepSlot)
-  for (const [name, value] of Object.entries(options)) {
-    if (value !== undefined) continue
-    const advice = 'A declaration replaces all limits of the queue. To keep them, pass no options.'
-    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} is undefined, which removes it from the queue.`, () => advice)
-  }
+  const { concurrency, perGroup, rate, ratePerGroup, keepSlot } = options
+  if (keepSlot !== null) checkFlag('keepSlot', keepSlot)
+  const countOf = (name: string, count: number | null): number | null =>
+    count === null || count === Infinity ? null : checkedCount(name, count)
+  const rateOf = (name: string, given: Rate | null): Rate | null => (given === null ? null : checkedRate(name, given))
   return {
-    ...(concurrency !== Infinity && { concurrency: checkedCount('concurrency', concurrency) }),
-    ...(perGroup !== Infinity && { perGroup: checkedCount('perGroup', perGroup) }),
-    ...(rate !== undefined && { rate: checkedRate('rate', rate) }),
-    ...(ratePerGroup !== undefined && { ratePerGroup: checkedRate('ratePerGroup', ratePerGroup) }),
-    ...(keepSlot === true && { keepSlot }),
+    ...(concurrency !== undefined && { concurrency: countOf('concurrency', concurrency) }),
+    ...(perGroup !== undefined && { perGroup: countOf('perGroup', perGroup) }),
+    ...(rate !== undefined && { rate: rateOf('rate', rate) }),
+    ...(ratePerGroup !== undefined && { ratePerGroup: rateOf('ratePerGroup', ratePerGroup) }),
+    ...(keepSlot !== undefined && { keepSlot: keepSlot === true ? true : null }),
   }
 }
 

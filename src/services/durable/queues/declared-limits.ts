@@ -1,19 +1,21 @@
 /**
  * The limits that the defaults of a work give a queue. They follow the work's current release, until `system.queue` or another
- * work replaces them. The row `declared-limits/ID` says which of these has set the limits of a queue.
+ * work changes them. The row `declared-limits/ID` says which of these has set the limits of a queue.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
+import { changedLimits } from '../../../platform/claims/queue-state.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import type { QueueLimits } from '../../../platform/run-store.ts'
+import type { NamedLimits, QueueLimits } from '../../../platform/run-store.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
 import { type LimitsReview, recallQueue, type Reviewer, unlessUnreadable } from '../runs/client.ts'
 
 const prefix = 'declared-limits/'
 const feature = 'declared-limits'
+const limitNames = ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'] as const
 
 /** Stored: fields may be added, never renamed. */
 interface Origin {
@@ -42,12 +44,14 @@ export class DeclaredLimits {
   }
 
   /** Sets the limits for `system.queue`. */
-  async replace(queue: string, limits: QueueLimits): Promise<void> {
-    const entry = this.#isInUse ? await this.#engine.get(prefix + queue) : undefined
+  async declare(queue: string, named: NamedLimits): Promise<void> {
+    const mayOverride = this.#isInUse && !isSameLimits(named, {})
+    const entry = mayOverride ? await this.#engine.get(prefix + queue) : undefined
     const value = encodeRow([replaced])
     // This comes first, since `review` reads in the other order.
     if (entry !== undefined && !equalBytes(entry.value, value)) await this.#engine.put(entry.key, value)
-    await this.#change(queue, await this.#limitsOf(queue), limits)
+    const stored = await this.#limitsOf(queue)
+    await this.#change(queue, stored, changedLimits(stored ?? {}, named))
   }
 
   /** Safe to repeat. Resolves to whether the limits have changed. */
@@ -96,7 +100,11 @@ export class DeclaredLimits {
   async #change(queue: string, stored: QueueLimits | undefined, limits: QueueLimits): Promise<boolean> {
     const isChanged = !isSameLimits(stored, limits)
     if (isChanged && isSameLimits(stored, {})) this.#unrecalled.add(queue)
-    if (isChanged) await this.#engine.runs.changeQueue(queue, { kind: 'limit', limits })
+    // Another process may have changed the other limits since they were read.
+    const only = limitNames.filter(
+      (name) => !isSameLimits(stored && { [name]: stored[name] }, { [name]: limits[name] }),
+    )
+    if (isChanged) await this.#engine.runs.changeQueue(queue, { kind: 'limit', limits, only })
     if (this.#unrecalled.has(queue)) await recallQueue(this.#member, queue)
     this.#unrecalled.delete(queue)
     return isChanged
@@ -113,8 +121,10 @@ async function originAfter(
   own: Origin | undefined,
   isUnclaimed: boolean,
 ): Promise<Origin | 'withdrawn' | 'unchanged'> {
-  const { module, declaration, rank, limits, occasion } = review
-  const origin = { module, declaration, rank, limits: limits ?? {}, before: own?.before ?? stored ?? {} }
+  const { module, declaration, rank, occasion } = review
+  const before = own?.before ?? stored ?? {}
+  const limits = review.limits && changedLimits(before, review.limits)
+  const origin = { module, declaration, rank, limits: limits ?? {}, before }
   switch (occasion) {
     case 'current-serves':
       return { ...origin, limits: stricterOf(origin.limits, stored ?? {}) }
@@ -146,7 +156,7 @@ function stricterOf(left: QueueLimits, right: QueueLimits): QueueLimits {
   return stricter
 }
 
-export function isSameLimits(left: QueueLimits | undefined, right: QueueLimits): boolean {
-  const fields = ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot', 'calls', 'perMs']
+export function isSameLimits(left: NamedLimits | undefined, right: NamedLimits): boolean {
+  const fields = [...limitNames, 'calls', 'perMs']
   return JSON.stringify(left, fields) === JSON.stringify(right, fields)
 }

@@ -9,7 +9,7 @@ import { tableById } from '../../../store/row-formats.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
 import { type CountOrHeld, readWorkerRow, withHeldRuns } from '../runs/client.ts'
 import { totalOf } from '../runs/read/inspect.ts'
-import type { QueueCounts, QueueDescription, QueueOptions } from '../run-types.ts'
+import type { QueueCounts, QueueDescription, StoredLimits } from '../run-types.ts'
 import { describeQueue, ifUnreadable, type ListedQueue } from './client.ts'
 import { countedStateOf, queueCountsOf, registryPrefix, unfinishedStates } from './rows.ts'
 
@@ -30,7 +30,7 @@ const activeStates = ['ready', 'running'] as const
 const recentMs = 10_000
 
 type Reader = Pick<Member, 'engine' | 'clock'>
-export type StoredQueue = QueueOptions & { readonly path: string; readonly isPaused: boolean }
+export type StoredQueue = StoredLimits & { readonly path: string; readonly isPaused: boolean }
 
 export interface QueueSurvey extends QueueDescription {
   readonly id: string

@@ -154,7 +154,7 @@ describe('a job that keeps its slot', () => {
         const put = { facts: { ...facts, lender: undefined }, details }
         assert((await engine.transact({ then: [], runs: [{ key, ifVersion: version, put }] })).succeeded)
       }
-      await system.queue(path, { concurrency: 1, keepSlot: true }).describe()
+      await system.queue(path, { rate: null }).describe()
       await parent.result()
       assert.equal(notes.at(-1), '-a')
     })
@@ -164,16 +164,16 @@ describe('a job that keeps its slot', () => {
     const next = await add('b', 'sleeps')
     await system.sleep(3_000)
     assert.deepEqual(notes, ['+a'])
-    system.queue(path, { concurrency: 1 })
+    system.queue(path, { keepSlot: null })
     await next.result()
   })
 
   play('does not block children that were ready before the option was set', {}, async ({ system, notes, add }) => {
-    const queue = system.queue(path, { concurrency: 1, rate: { calls: 1, perMs: 3_000 } })
+    const queue = system.queue(path, { concurrency: 1, keepSlot: false, rate: { calls: 1, perMs: 3_000 } })
     await queue.describe()
     const parent = await add('a', 'calls')
     await system.sleep(2_000)
-    await system.queue(path, { concurrency: 1, keepSlot: true }).describe()
+    await system.queue(path, { rate: null, keepSlot: true }).describe()
     await parent.result()
     assert.deepEqual(notes, ['+a', '+a1', '-a1', '+a2', '-a2', '-a'])
   })

@@ -1,6 +1,7 @@
 /** Queues as programs use them, in a simulated world. m4 only adds jobs. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { notQuick, slow } from '../../../../test/support/effort.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { sleep } from '../../../kernel/sleep.ts'
@@ -9,6 +10,7 @@ import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
 import type { Queue, QueueOptions, RunHandle, StartOptions } from '../run-types.ts'
+import { defineWork } from '../work/interface.ts'
 
 const path = '/queues/mails'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -148,7 +150,8 @@ describe('a queue', () => {
       for (const [limits, count] of [
         [undefined, 1],
         [{ perGroup: 3 }, 3],
-        [{}, 5],
+        [{}, 3],
+        [{ perGroup: null }, 5],
       ] as const) {
         system.queue(path, limits)
         await system.sleep(1_000)
@@ -254,6 +257,68 @@ describe('a queue', () => {
       assert.equal((await queue.describe()).concurrency, 5)
     }))
 
+  it('changes only the limits that a declaration names, even if members declare at the same time', () =>
+    play({ concurrency: 1, keepSlot: true }, async ({ world, system, queue }) => {
+      await queue.describe()
+      const rate = { calls: 2, perMs: 1_000 }
+      const declare = (name: string, limits: QueueOptions) =>
+        world.on(name, (each) => each.queue(path, limits).describe())
+      await Promise.all([declare('m1', { rate }), declare('m2', { perGroup: 3 }), declare('m3', { keepSlot: false })])
+      const { concurrency, perGroup, ...rest } = await system.queue(path, { concurrency: undefined }).describe()
+      assert.deepEqual([concurrency, perGroup, rest.rate, rest.keepSlot], [1, 3, rate, undefined])
+      const left = await system.queue(path, { concurrency: Infinity, rate: null }).describe()
+      assert.deepEqual([left.concurrency, left.perGroup, left.rate], [undefined, 3, undefined])
+    }))
+
+  it('has the limits that a member has declared just before it closed', () =>
+    play({ concurrency: 8 }, async ({ world, system, queue }) => {
+      await queue.describe()
+      for (const [name, target] of Object.entries({ m1: path, m2: '/queues/new' })) {
+        await world.on(name, (script) => {
+          script.queue(target, { concurrency: 2 })
+          return script.close()
+        })
+        assert.equal((await system.queue(target).describe()).concurrency, 2)
+      }
+    }))
+
+  it('is not served by a member that cannot store its limits, which it tries again', (context) =>
+    play({}, async ({ world, queue }) => {
+      await queue.describe()
+      await world.on('m1', async (worker) => {
+        const mail = defineWork('mail', { send: () => undefined })
+        const refuse = () => Promise.reject(new CardumenError('disk-full', 'The disk is full.'))
+        context.mock.method(worker.internals.member.notices, 'tell', () => undefined)
+        const { mock } = context.mock.method(worker.internals.member.engine.runs, 'changeQueue', refuse)
+        worker.queue(path, { concurrency: 2 })
+        await assert.rejects(worker.serve(mail), { code: 'disk-full' })
+        mock.restore()
+        await worker.serve(mail)
+      })
+      assert.equal((await queue.describe()).concurrency, 2)
+    }))
+
+  for (const order of ['before', 'after'])
+    it(`has the limits that a worker declares just ${order} it calls serve, at its first claim`, () =>
+      play({}, async ({ world, system, queue }) => {
+        let sent = 0
+        const mail = defineWork('mail', { send: () => void sent++ })
+        await Promise.all(range(8).map(() => system.open(mail).send.with({ queue }).start()))
+        await world.on('m1', async (worker) => {
+          // Declarations of a queue are stored in turn, so the last one takes long.
+          const declare = (): void =>
+            range(20).forEach((n) =>
+              worker.queue(path, n < 19 ? { perGroup: n + 1 } : { rate: { calls: 2, perMs: 600_000 } }),
+            )
+          if (order === 'before') declare()
+          const served = worker.serve(mail)
+          if (order === 'after') declare()
+          await served
+        })
+        await system.sleep(5_000)
+        assert.equal(sent, 2)
+      }))
+
   it('refuses limits that are misspelt or out of range, and a path of another kind', () =>
     play({}, async ({ system, add }) => {
       const wrong: unknown[] = [
@@ -264,7 +329,7 @@ describe('a queue', () => {
         { perGroup: 1.5 },
         { concurrency: '8' },
         { rate: 5 },
-        { rate: null },
+        { rate: 0 },
         { rate: { calls: 1 } },
         { rate: { calls: 1, perMs: 1, burst: 2 } },
       ]

@@ -24,7 +24,7 @@ export interface FunctionDefaults<Handler extends string = never, Patterns = nev
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The name of a function of the work. Each final failure starts it as a run, with the error and the `FailedRun`. */
   readonly onFailure?: Handler | undefined
-  /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` replaces them. */
+  /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` can change them. */
   readonly limits?: QueueOptions | undefined
   readonly steps?: StepDefaults | undefined
 }

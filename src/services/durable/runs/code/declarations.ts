@@ -14,7 +14,7 @@ import { attempt } from '../../../../base/thrown.ts'
 import { asRead, entriesBelow } from '../../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Entry } from '../../../../platform/engine.ts'
 import { declaredNames, type RunDeclaration } from '../../../../platform/run-defaults.ts'
-import type { QueueLimits } from '../../../../platform/run-store.ts'
+import type { NamedLimits } from '../../../../platform/run-store.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import { type Participant, tell } from '../../../../store/participant.ts'
 import { decodeRow } from '../../../../store/row-formats.ts'
@@ -35,7 +35,7 @@ export interface Declaration {
   /** A hash of the module and of the other fields. */
   readonly id: string
   readonly functions: readonly (readonly [name: string, defaults: RunDeclaration])[]
-  readonly limits: readonly (readonly [path: string, limits: QueueLimits])[]
+  readonly limits: readonly (readonly [path: string, limits: NamedLimits])[]
   /** The object number of the directory where its paths begin. Unset for the system's root. */
   readonly root?: number | undefined
 }
@@ -50,7 +50,7 @@ export interface RankedDeclaration {
 export interface LimitsReview extends RankedDeclaration {
   readonly module: string
   /** Undefined if it declares none. */
-  readonly limits: QueueLimits | undefined
+  readonly limits: NamedLimits | undefined
   /**
    * `current-serves` and `older-serves` come before the worker is live, so they raise no limit. Later, a declaration `governs`
    * the queues that it uses if it is of the current release. In other queues it only `restrains` what a withdrawn release has left.
