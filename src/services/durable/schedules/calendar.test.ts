@@ -4,7 +4,16 @@ import { describe, it } from 'node:test'
 import { slow } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
-import { type Calendar, calendarOf, continuedFrom, firingOf, instantText, runsAtOnce } from './calendar.ts'
+import {
+  type Calendar,
+  calendarOf,
+  continuedFrom,
+  firingOf,
+  instantsBetween,
+  instantText,
+  intervalCalendar,
+  runsAtOnce,
+} from './calendar.ts'
 import { missedChoices } from './interface.ts'
 
 const madrid = 'Europe/Madrid'
@@ -134,6 +143,11 @@ describe('a firing', () => {
           instants: wanted.slice(0, runsAtOnce),
           nextAtMs: wanted[runsAtOnce] ?? calendar(nowMs),
         })
+        if (due[0] !== undefined)
+          assert.deepEqual(instantsBetween(calendar, pattern, due[0], nowMs), {
+            count: due.length,
+            lastAtMs: due.at(-1),
+          })
       }),
     )
   })
@@ -143,5 +157,22 @@ describe('a firing', () => {
     const yearMs = 365 * 86_400_000
     assert.deepEqual(firingOf(calendar, { nextAtMs: 0, missed: 'once' }, yearMs + 500, 0).instants, [yearMs])
     assert.ok(calendar.mock.callCount() < 40)
+  })
+
+  it('counts the instants of a year in full if they repeat within an hour, and otherwise up to a bound', async () => {
+    const lastAtMs = 365 * 86_400_000
+    const counts = [
+      [1_000, 31_536_000],
+      ['* * * * * *', 31_536_000],
+      ['*/25 * * * *', 3 * 8_760],
+      ['@hourly', 8_760],
+      ['0 0 * * *', 365],
+      ['* 0 * * *', 1_001],
+    ] as const
+    for (const [timing, count] of counts) {
+      const calendar =
+        typeof timing === 'number' ? intervalCalendar(timing) : await calendarOf({ pattern: timing, timeZone: 'UTC' })
+      assert.deepEqual(instantsBetween(calendar, timing, calendar(0), lastAtMs + 500), { count, lastAtMs })
+    }
   })
 })

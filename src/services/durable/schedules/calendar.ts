@@ -11,6 +11,8 @@ const ruleChangeMsMax = 3 * 3_600_000
 const patternCharactersMax = 1_000
 /** Keeps a transaction within the limits of every engine. */
 export const runsAtOnce = 8
+/** Bounds a count of instants one by one, which blocks the thread. */
+const countedInstantsMax = 1_000
 
 /** Each of these zones stands for one place, and follows its daylight saving time. */
 const clearAbbreviations = new Set('UTC UCT GMT CET MET EET WET HST JST PRC ROC ROK'.split(' '))
@@ -245,6 +247,37 @@ export function firingOf(
   const instants: number[] = []
   for (; atMs <= nowMs && instants.length < runsAtOnce; atMs = calendar(atMs)) instants.push(atMs)
   return { instants, nextAtMs: atMs }
+}
+
+/**
+ * Counts the instants from `firstMs`, which is one, up to and including `untilMs`.
+ * @param timing - the calendar's pattern, or its interval in milliseconds.
+ */
+export function instantsBetween(
+  calendar: Calendar,
+  timing: string | number,
+  firstMs: number,
+  untilMs: number,
+): { readonly count: number; readonly lastAtMs: number } {
+  const countBefore = (fromMs: number, endMs: number): number => {
+    let count = 0
+    for (let atMs = fromMs; atMs < endMs && count < countedInstantsMax; atMs = calendar(atMs)) count++
+    return count
+  }
+  const lastAtMs = latestInstant(calendar, firstMs, untilMs)
+  const periodMs = periodOf(timing)
+  const periods = periodMs === undefined ? 0 : Math.floor((lastAtMs - firstMs) / periodMs)
+  if (periodMs === undefined || periods === 0) return { count: countBefore(firstMs, lastAtMs) + 1, lastAtMs }
+  const rest = countBefore(calendar(firstMs + periods * periodMs - 1), lastAtMs)
+  return { count: periods * countBefore(firstMs, firstMs + periodMs) + rest + 1, lastAtMs }
+}
+
+/** The time after which the instants repeat. Undefined for a pattern that names hours or days. */
+function periodOf(timing: string | number): number | undefined {
+  if (typeof timing === 'number') return timing
+  const [, minutes, ...larger] = numericFields(timing)
+  if (larger.some((field) => field !== '*')) return undefined
+  return minutes === '*' ? 60_000 : 3_600_000
 }
 
 /** Bisects, since a pattern for every second misses 31 million instants in a year. `firstMs` is an instant. */

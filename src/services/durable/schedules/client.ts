@@ -57,6 +57,7 @@ import {
   timeFieldsOf,
   timingOf,
   withChosenTime,
+  withDueSkipped,
 } from './rows.ts'
 
 const optionNames = ['timeZone', 'missed', 'overlap', 'endAtMs', 'runsMax', 'args', 'signal', 'timeoutMs']
@@ -213,7 +214,7 @@ export class ScheduleClient implements Schedules {
       (options: RunCallOptions = {}) =>
         named(this.#request(target, operation, options, ({ id }, guard) => this.#edit(id, guard, edit)))
     return {
-      pause: editing('pause', (row) => ({ ...existing(row), nextAtMs: undefined })),
+      pause: editing('pause', (row) => this.#paused(existing(row))),
       resume: editing('resume', (row) => this.#resumed(existing(row))),
       remove: (options = {}) =>
         named(
@@ -335,6 +336,11 @@ export class ScheduleClient implements Schedules {
     })
     if (row?.pattern !== pattern || row.timeZone !== timeZone) throw new CardumenError('option-invalid', ambiguity)
     warn?.(`The schedule ${row.path} is declared as it was stored. ${ambiguity}`)
+  }
+
+  async #paused(row: ScheduleRow): Promise<ScheduleRow> {
+    const { member, Cron } = this.#parts
+    return { ...(await withDueSkipped(row, Cron, member.clock.wallMs())), nextAtMs: undefined }
   }
 
   async #resumed(row: ScheduleRow): Promise<ScheduleRow> {

@@ -125,7 +125,7 @@ export interface ScheduleDescription {
   readonly backlog: number
   /** The key of the run that later ones have to wait for, unless `overlap` is `allow`. */
   readonly currentRun?: string
-  /** How many instants `overlap: 'skip'` has left without a run. */
+  /** How many instants have had no run, because they were missed or because of `overlap: 'skip'`. */
   readonly skipped: number
   /** The last of those instants. */
   readonly lastSkippedAtMs?: number

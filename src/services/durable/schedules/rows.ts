@@ -7,6 +7,7 @@
  * `backlog.ts` has the rows that keep its runs apart, and `standby-declarations.ts` the declarations of other releases.
  */
 import { equalBytes } from '../../../base/bytes.ts'
+import { recoverWith } from '../../../base/cardumen-error.ts'
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
@@ -24,7 +25,9 @@ import {
 import {
   type Calendar,
   calendarOf,
+  continuedFrom,
   type CronClass,
+  instantsBetween,
   instantText,
   intervalCalendar,
   intervalInWords,
@@ -68,7 +71,7 @@ export interface ScheduleRow {
   readonly zoneOffset?: ZoneOffset | undefined
   /** The last instant that got a run. */
   readonly lastAtMs: number | undefined
-  /** The instants that `overlap: 'skip'` has left without a run. */
+  /** The instants that have had no run, because they were missed or because of `overlap: 'skip'`. */
   readonly skipped?: { readonly count: number; readonly lastAtMs: number } | undefined
   /** The problem that kept an instant from getting its run. It applies only while that instant is the next. */
   readonly trouble?: { readonly atMs: number; readonly message: string } | undefined
@@ -219,6 +222,28 @@ export function redeclared(
 /** This member's clock may be behind the clock of the member that fired the schedule last. */
 export function nextFrom(nowMs: number, calendar: Calendar, row: ScheduleRow | undefined): number {
   return calendar(Math.max(nowMs, row?.lastAtMs ?? 0, row?.skipped?.lastAtMs ?? 0))
+}
+
+/** The row's `skipped`, together with its instants from the next one up to and including `untilMs`. */
+export function skippedUntil(row: ScheduleRow, calendar: Calendar, untilMs: number): ScheduleRow['skipped'] {
+  const { nextAtMs = Infinity, skipped } = row
+  if (nextAtMs > untilMs) return skipped
+  const continued = continuedFrom(calendar, nextAtMs, row.zoneOffset)
+  const missed = instantsBetween(continued, timingOf(row), nextAtMs, untilMs)
+  return { count: (skipped?.count ?? 0) + missed.count, lastAtMs: missed.lastAtMs }
+}
+
+/** For a change that leaves the due instants without a run: counts them as skipped. */
+export async function withDueSkipped(
+  row: ScheduleRow,
+  Cron: CronClass | undefined,
+  nowMs: number,
+): Promise<ScheduleRow> {
+  if ((row.nextAtMs ?? Infinity) > nowMs) return row
+  // If this process cannot read the pattern or the time zone, it knows only the stored instant.
+  const count = async (): Promise<ScheduleRow['skipped']> => skippedUntil(row, await calendarOfRow(row, Cron), nowMs)
+  const skipped = await count().catch(recoverWith(undefined, 'option-invalid'))
+  return { ...row, skipped: skipped ?? skippedUntil(row, () => Infinity, nowMs) }
 }
 
 export function runsLeftOf({ runs }: ScheduleRow): number {

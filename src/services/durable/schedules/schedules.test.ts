@@ -228,6 +228,22 @@ describe('a schedule', () => {
       await world.restart('m1')
       await world.on('m1', declare)
       assert.deepEqual(await until(22), expected)
+      const { skipped, lastSkippedAtMs } = await system.schedules.get(path).describe()
+      assert.equal(skipped, 11 - expected.length)
+      assert.equal(lastSkippedAtMs, missed === 'all' ? undefined : midnightMs + skipped * 2_000)
+    })
+
+  for (const change of ['a new pattern', 'a pause'])
+    play(`counts the missed instants that ${change} leaves behind`, async ({ world, system, until }) => {
+      await world.on('m1', (there) => {
+        const module: Stage['module'] = there.import('file:///other/ticks.ts')
+        return there.schedule(path, '*/2 * * * * *', module.tick)
+      })
+      const schedule = system.schedules.get(path)
+      for (const name of workers) world.crash(name)
+      assert.deepEqual(await until(7), [])
+      await (change === 'a pause' ? schedule.pause() : schedule.reschedule('@daily'))
+      assert.partialDeepStrictEqual(await schedule.describe(), { skipped: 3, lastSkippedAtMs: midnightMs + 6_000 })
     })
 
   play(

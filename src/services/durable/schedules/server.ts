@@ -39,6 +39,7 @@ import {
   runKeyAt,
   runsLeftOf,
   type ScheduleRow,
+  skippedUntil,
   type StoredSchedule,
   templateAt,
 } from './rows.ts'
@@ -201,10 +202,11 @@ export class ScheduleServer {
     const { engine, clock } = member
     const calendar = await calendarOfRow(row, Cron)
     const missedAfterMs = await this.#missedAfterMs(row, dueAtMs)
+    const nowMs = clock.wallMs()
     const { instants: due, nextAtMs } = firingOf(
       continuedFrom(calendar, dueAtMs, row.zoneOffset),
       { nextAtMs: dueAtMs, missed: row.missed },
-      clock.wallMs(),
+      nowMs,
       missedAfterMs,
     )
     const instants = due.slice(0, runsLeftOf(row))
@@ -215,14 +217,15 @@ export class ScheduleServer {
       instants.map((atMs) => ({ key: runKeyAt(row, atMs), template: templateAt(template, atMs) })),
     )
     const skippedAtMs = instants.slice(taken).at(-1)
-    const count = (row.skipped?.count ?? 0) + instants.length - taken
+    const missed = skippedUntil(row, calendar, Math.min(due[0] ?? nextAtMs, nowMs + 1) - 1)
+    const count = (missed?.count ?? 0) + instants.length - taken
     const advance = replacementOf(stored, {
       ...row,
       ...(row.runs && { runs: { ...row.runs, count: row.runs.count + taken } }),
       nextAtMs,
       zoneOffset: zoneOffsetOf(calendar, nextAtMs),
       lastAtMs: instants[taken - 1] ?? row.lastAtMs,
-      skipped: skippedAtMs === undefined ? row.skipped : { count, lastAtMs: skippedAtMs },
+      skipped: skippedAtMs === undefined ? missed : { count, lastAtMs: skippedAtMs },
       trouble: undefined,
     })
     const { succeeded } = await engine.transact(together(check, advance, runs))

@@ -56,6 +56,7 @@ import {
   type ScheduleTime,
   timingOf,
   withChosenTime,
+  withDueSkipped,
 } from './rows.ts'
 
 export const standbyPrefix = 'schedule/standby/'
@@ -165,7 +166,10 @@ async function rowWith(
   chosen: ScheduleTime | undefined,
 ): Promise<ScheduleRow> {
   const timed = withChosenTime(declaration, chosen)
-  return redeclared(row, timed, await calendarOfRow(timed, Cron), member.clock.wallMs())
+  const calendar = await calendarOfRow(timed, Cron)
+  const nowMs = member.clock.wallMs()
+  const isRetimed = row !== undefined && !hasSameInstants(row, timed)
+  return redeclared(isRetimed ? await withDueSkipped(row, Cron, nowMs) : row, timed, calendar, nowMs)
 }
 
 async function placed(
