@@ -107,6 +107,8 @@ export interface News {
   readonly span?: Span | undefined
   /** Why a renewal of the leases has failed; null for the first successful renewal after a failure. */
   readonly trouble?: Failure | null
+  /** The server has started again since the last renewal of the leases, or another has taken its place. */
+  readonly hasServerStarted?: boolean
 }
 
 /** Consecutive revisions. */

@@ -104,6 +104,8 @@ export interface Engine {
    * copy of a database, their holders are alive, and belong to the original. Call it after a write.
    */
   inheritedLeases?(): Promise<ReadonlySet<LeaseId>>
+  /** While this process holds a lease, calls the listener soon after each restart or failover of the server. */
+  onServerStarted?(listener: () => void): void
   /** Hints that the lease's holder may have died: the engine checks immediately instead of at its next interval. */
   suspect(lease: LeaseId): void
   /**

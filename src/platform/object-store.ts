@@ -26,7 +26,7 @@ export interface ObjectStore {
   /** Removes the object, and the parts of its upload. Does nothing if there are none. */
   remove(object: string, upload?: string): Promise<void>
   /** Set for the store in the engine's database. */
-  identity?(): Promise<DatabaseIdentity>
+  identity?(): Promise<DatabaseFacts>
 }
 
 const placesMax = 32
@@ -43,6 +43,19 @@ export interface DatabaseIdentity {
   readonly label: string
   /** True if the system has been through no restart and no copy. */
   readonly isFirstStart: boolean
+}
+
+/** The facts of a place, one by one. A provider may hide the cluster and the timeline. */
+export interface DatabaseFacts extends DatabaseIdentity {
+  readonly cluster: string | undefined
+  /** The database and the system's tables within the cluster. They are new in a copy from a template or a dump. */
+  readonly tables: string
+  /** It is new after a failover, and after a recovery to an earlier point. */
+  readonly timeline: string | undefined
+  /** One for each host of the URL. */
+  readonly addresses: readonly string[]
+  /** What its identity was at the other address, and what it was at this one on each of the last timelines. */
+  formerIdentities(label: string): readonly DatabaseIdentity[]
 }
 
 /** The places that a member records for the database. The second lets a role that sees less recognise it. */

@@ -13,7 +13,8 @@ import type { ProblemKind } from '../../src/admin/problems/system-problem.ts'
 import { defineService, defineTopic, defineWork, step, type System } from '../../src/cardumen.ts'
 import { shellWord } from '../../src/os/command-word.ts'
 import { confirmedDatabaseKey } from '../../src/services/members/confirmed-database.ts'
-import { encodeRow } from '../../src/store/row-formats.ts'
+import type { Entry } from '../../src/platform/engine.ts'
+import { decodeRow, encodeRow } from '../../src/store/row-formats.ts'
 import type { Terminal } from '../package/fixtures/week/lab.ts'
 import { eventually } from '../support/eventually.ts'
 import type { AdviceLab } from './lab.ts'
@@ -173,11 +174,11 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
     {
       cure: /--confirm$/,
       isAlone: true,
-      inProgram: ({ system }) =>
-        system.internals.member.engine.put(
-          confirmedDatabaseKey,
-          encodeRow({ start: 'another', label: 'postgres://original', places: [] }),
-        ),
+      inProgram: async ({ system }) => {
+        const { engine } = system.internals.member
+        const row = decodeRow((await engine.get(confirmedDatabaseKey)) as Entry) as object
+        await engine.put(confirmedDatabaseKey, encodeRow({ ...row, start: 'another', places: [] }))
+      },
     },
     { commands: /work pause$/, reason: "It is for a copy, and is meant to hold everyone's work there." },
   ],

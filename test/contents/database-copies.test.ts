@@ -123,7 +123,7 @@ describe('a database in PostgreSQL', needsPostgres, () => {
       await using copy = await open(await copyOf(url), { contents })
       assert.equal(await removeAll(copy, names), 0)
       assert.equal((await bucketProblems(copy)).length, 1)
-      assert.ok(warnings.some((text) => text.includes('may be a copy') && text.includes(nameOf(url))))
+      assert.ok(warnings.some((text) => text.includes('is a copy of') && text.includes(nameOf(url))))
       await using original = await open(url)
       assert.deepEqual(await bucketProblems(original), [])
       assert.equal(await removeAll(original, names), 3)

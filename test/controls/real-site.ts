@@ -111,6 +111,7 @@ class RealSite implements Site, AsyncDisposable {
   readonly inTransaction?: NonNullable<Site['inTransaction']>
   /** The address of the system on PostgreSQL. */
   engine: string | undefined
+  #backedUpEngine: string | undefined
 
   /** @param database - the URL of the application's database, if the system is in it. */
   constructor(migrate: () => Promise<void>, database?: string) {
@@ -186,10 +187,15 @@ class RealSite implements Site, AsyncDisposable {
 
   async backUp(): Promise<void> {
     await this.command('backup', this.#backupFile)
+    this.#backedUpEngine = this.engine
   }
 
   restore(): Promise<void> {
-    return this.#whileStopped(() => this.command('restore', this.#backupFile))
+    return this.#whileStopped(async () => {
+      await this.command('restore', this.#backupFile)
+      // A backup from before a migration is a copy in the new schema.
+      if (this.engine !== this.#backedUpEngine) await this.command('database', '--confirm')
+    })
   }
 
   migrate(): Promise<void> {

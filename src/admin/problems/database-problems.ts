@@ -19,12 +19,15 @@ export async function databaseProblems(system: System): Promise<Problem[]> {
   const problems: Problem[] = []
   if (standing?.original !== undefined) {
     const commands = ['cardumen database', 'cardumen database --confirm', 'cardumen work pause']
-    problems.push(problem('database-unconfirmed', { subject: 'database', why: copyText(standing.original), commands }))
+    problems.push(problem('database-unconfirmed', { subject: 'database', why: copyText(standing), commands }))
   }
   if (sinceMs !== undefined) {
     const why = 'No run, schedule, alarm, subscription or kept service begins anything.'
     const commands = ['cardumen database', 'cardumen work resume']
     problems.push(problem('work-paused', { subject: 'system', sinceMs, why, commands }))
+  } else if (standing?.isCopy === true) {
+    const why = 'The database is a copy that has not been confirmed.'
+    problems.push(problem('work-paused', { subject: 'system', why, commands: ['cardumen database'] }))
   }
   return problems
 }

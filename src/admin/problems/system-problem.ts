@@ -76,7 +76,7 @@ const kinds = {
   'database-unconfirmed': [
     'warning',
     () => 'The database may be a copy',
-    'Confirm it if it is meant to do the work, as after a failover. Otherwise pause the work.',
+    'Confirm it if it is meant to do the work, as after a failover or a restore. Otherwise pause the work.',
   ],
   'work-paused': ['warning', () => 'All work is paused', 'Resume it when it may run.'],
   'release-mismatch': [

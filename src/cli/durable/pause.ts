@@ -1,8 +1,9 @@
 /** `cardumen work pause` and `cardumen work resume`: the pause of all work. */
+import { copyText, reviewDatabase } from '../../services/members/confirmed-database.ts'
 import { pauseWork, resumeWork } from '../../services/members/work-pause.ts'
 import { defineCommand, jsonOption } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
-import { print } from '../shell/terminal.ts'
+import { note, print } from '../shell/terminal.ts'
 
 export const pauseCommand = defineCommand({
   name: 'pause',
@@ -10,7 +11,7 @@ export const pauseCommand = defineCommand({
   description:
     'Begins no more runs, detached programs or copies of kept services, fires no schedule or alarm, and gives subscriptions no messages.\nSteps, programs and copies that are running continue, and new runs are stored. It needs no member, and also binds those that start later.',
   inputs: [jsonOption],
-  examples: [['cardumen work pause', 'in a copy of the database, before its first worker starts']],
+  examples: [['cardumen work pause', 'before you discard the work of a copy of the database']],
   async run(options) {
     await using system = await joinExisting(options)
     const isChanged = await pauseWork(system.internals.member)
@@ -32,5 +33,7 @@ export const resumeCommand = defineCommand({
     const isChanged = await resumeWork(system.internals.member)
     if (options.json === true) print(JSON.stringify({ isPaused: false, isChanged }))
     else print(isChanged ? 'Work is resumed.' : 'Work was not paused.')
+    const standing = await reviewDatabase(system.internals.member.engine)
+    if (standing?.isCopy === true) note(`${copyText(standing)} "cardumen database --confirm" confirms it.`)
   },
 })

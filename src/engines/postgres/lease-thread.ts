@@ -166,8 +166,10 @@ class LeaseThread {
     const answer = new Packed(row.answer)
     const nowMs = monotonicMs()
     const timeSample = { sentMs: sent.monotonicMs, engineMs: answer.number(), receivedMs: nowMs }
-    this.#incarnation = answer.number()
-    this.#report({ kind: 'news', timeSample })
+    const incarnation = answer.number()
+    const hasServerStarted = incarnation !== (this.#incarnation ?? incarnation)
+    this.#incarnation = incarnation
+    this.#report({ kind: 'news', timeSample, hasServerStarted })
     const known = nowMs - this.#answeredAtMs > 2 * this.#renewalMs + outageMs ? undefined : this.#others
     const missing = new Set(own.keys())
     const expired = new Map<number, number>()

@@ -5,7 +5,7 @@
 import { plainView } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
-import type { DatabaseIdentity, ObjectStore } from '../../platform/object-store.ts'
+import type { DatabaseFacts, ObjectStore } from '../../platform/object-store.ts'
 import { identityReader } from './system/copy-facts.ts'
 import type { Database } from './connection/database.ts'
 
@@ -24,7 +24,7 @@ insert into @.content_parts select $1::text, $2::int, $3::bytea where @.durably(
 export class ObjectTable implements ObjectStore {
   readonly name = 'database'
   readonly partBytes = 1_048_576
-  readonly identity: () => Promise<DatabaseIdentity>
+  readonly identity: () => Promise<DatabaseFacts>
   readonly #database: Database
 
   constructor(database: Database) {

@@ -120,6 +120,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly #watches: Watches
   readonly #waits: RunWaits
   readonly #listener: Listener
+  readonly #onServerStarted: (() => void)[] = []
   readonly #outages: Outages
   #confirmation: NodeJS.Timeout | undefined
   #measuring: Promise<void> | undefined
@@ -233,6 +234,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.#waits.wakeWorkers()
   }
 
+  onServerStarted(listener: () => void): void {
+    this.#onServerStarted.push(listener)
+  }
+
   inheritedLeases(): Promise<ReadonlySet<LeaseId>> {
     return inheritedLeases(this.database)
   }
@@ -270,6 +275,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
       // A renewal was answered, so the server is there.
       void this.#listener.check()
     }
+    if (news.hasServerStarted === true) for (const listener of this.#onServerStarted) listener()
     if (trouble !== undefined) this.#outages.onOutcome('renewals', trouble ?? undefined)
     if (topics !== undefined) this.#watches.ring(news)
   }

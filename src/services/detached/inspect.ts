@@ -4,7 +4,7 @@ import { exitCodeFor } from '../../platform/exit-codes.ts'
 import { workModuleOf } from '../../platform/work-targets.ts'
 import { wholeValueOf } from '../durable/runs/read/inspect.ts'
 import type { RunDescription, RunSummary } from '../durable/run-types.ts'
-import { isWorkPaused, workPausedText } from '../members/work-pause.ts'
+import { isWorkPaused, pauseTextOf } from '../members/work-pause.ts'
 import type { System } from '../system.ts'
 import {
   type MeasuredExit,
@@ -113,7 +113,7 @@ export async function findDetached(system: System, name: string): Promise<Detach
       commands,
       ...(status.after && { after: status.after }),
       state: 'waiting',
-      reason: workPausedText,
+      reason: pauseTextOf(member),
     }
   if (run.problem !== undefined && !isWorkPaused(member))
     return { ...facts, commands, state: 'waiting', reason: run.problem }
@@ -128,7 +128,7 @@ export async function findDetached(system: System, name: string): Promise<Detach
 
 /** Why a sweep starts no further items, if a pause is the cause. */
 export async function sweepPauseOf(system: System, { needs }: Program): Promise<string | undefined> {
-  if (isWorkPaused(system.internals.member)) return workPausedText
+  if (isWorkPaused(system.internals.member)) return pauseTextOf(system.internals.member)
   return needs && (await queuePauseOf(system))
 }
 

@@ -3,7 +3,10 @@
  *
  * It is one mark among the names, so every member knows it from the moment that it has joined, without a read or a watch
  * of its own. It changes no queue, schedule or subscription. So it also covers later ones, and their own pauses outlast it.
+ *
+ * A member also acts as in that pause while its database is a copy (`confirmed-database.ts`).
  */
+import { Listeners } from '../../kernel/listeners.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUsePrefix } from '../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../platform/engine.ts'
@@ -15,14 +18,32 @@ export { key as workPauseKey }
 
 export const workPausedText = 'All work is paused. "cardumen work resume" resumes it.'
 
+const heldInCopy = new WeakSet<Member>()
+const holdListeners = new WeakMap<Member, Listeners<void>>()
+
 /** Answers from memory. */
 export function isWorkPaused(member: Member): boolean {
-  return member.isMarked(mark)
+  return member.isMarked(mark) || heldInCopy.has(member)
+}
+
+/** Says why a member for which `isWorkPaused` holds does nothing. */
+export function pauseTextOf(member: Member): string {
+  if (member.isMarked(mark)) return workPausedText
+  return 'All work is paused, because the database is a copy. "cardumen database --confirm" lets it do the work.'
 }
 
 /** Calls the listener after each pause and each resumption, until the returned function is called. */
 export function onWorkPauseChanged(member: Member, listener: () => void): () => void {
-  return member.onMarkChanged(mark, listener)
+  const listeners = holdListeners.getOrInsertComputed(member, () => new Listeners(member.clock))
+  const stops = [member.onMarkChanged(mark, listener), listeners.add(listener)]
+  return () => stops.forEach((stop) => stop())
+}
+
+export function setHeldInCopy(member: Member, isHeld: boolean): void {
+  if (isHeld === heldInCopy.has(member)) return
+  if (isHeld) heldInCopy.add(member)
+  else heldInCopy.delete(member)
+  if (!member.isMarked(mark)) holdListeners.get(member)?.tell()
 }
 
 /** When the pause began, by the wall clock. Undefined if there is none. */
@@ -45,7 +66,7 @@ export async function resumeWork({ engine }: Member): Promise<boolean> {
 /** Says why this member does nothing, now and at each later pause. */
 export function warnOfWorkPauses(member: Member): void {
   const warn = (): void => {
-    if (isWorkPaused(member)) member.notices.tell(workPausedText)
+    if (isWorkPaused(member)) member.notices.tell(pauseTextOf(member))
   }
   onWorkPauseChanged(member, warn)
   warn()

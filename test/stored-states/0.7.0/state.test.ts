@@ -20,6 +20,7 @@ itOpens('0.7.0', ['sqlite', 'postgres', 'backup'], async (state) => {
   // On a server, the killed writer owns the directory until its lease has expired.
   await system.directory.lookup('/digests', { timeoutMs: 2 * timeoutMs })
   await system.serve(office)
+  if (engine !== undefined) await state.cardumen('database', '--confirm')
 
   await check('checked arguments are transformed as before', async () => {
     assert.equal(await answer('order'), '7 2027 none yes')

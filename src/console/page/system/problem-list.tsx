@@ -133,7 +133,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
   ],
   'database-unconfirmed': () => [
     'La base de datos puede ser una copia',
-    'Confírmela si debe hacer el trabajo, como tras una conmutación. Si no, pause el trabajo.',
+    'Confírmela si debe hacer el trabajo, como tras una conmutación o una restauración. Si no, pause el trabajo.',
   ],
   'work-paused': () => ['Todo el trabajo está en pausa', 'Reanúdelo cuando pueda ejecutarse.'],
   'objects-inherited': () => [

@@ -1,6 +1,6 @@
 /** Describes a subscription from its row: counts its messages, and says why it stands still. */
 import type { Member } from '../../../kernel/member.ts'
-import { isWorkPaused, workPausedText } from '../../members/work-pause.ts'
+import { isWorkPaused, pauseTextOf } from '../../members/work-pause.ts'
 import { backoffLeftMs, countsOf, type Cursor, type Open, openMax, prune, roomIn } from './cursor.ts'
 import { FailedPages } from './failed-pages.ts'
 import type { SubscriptionDescription } from './interface.ts'
@@ -36,7 +36,7 @@ export async function describeSubscription(
     isPaused: cursor.isPaused,
     ...counts,
     ...(problems.length > 0 && { problem: problems.join(' ') }),
-    ...(counts.waiting + counts.running > 0 && isWorkPaused(member) && { pause: workPausedText }),
+    ...(counts.waiting + counts.running > 0 && isWorkPaused(member) && { pause: pauseTextOf(member) }),
   }
 }
 

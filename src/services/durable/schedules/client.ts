@@ -8,7 +8,7 @@ import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { request, checkRequestOptions, type WriteGuard } from '../../../store/engine-request.ts'
 import type { Discarded, Discarding } from '../../members/discard-report.ts'
-import { isWorkPaused, workPausedText } from '../../members/work-pause.ts'
+import { isWorkPaused, pauseTextOf } from '../../members/work-pause.ts'
 import { type DurableClient, type PlannedStart, type RunCallOptions, type RunHandle, together } from '../runs/client.ts'
 import { checkTarget, type Resources, type ResourceTarget } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
@@ -404,7 +404,7 @@ export class ScheduleClient implements Schedules {
       ...(skipped !== undefined && { lastSkippedAtMs: skipped.lastAtMs }),
       ...(lastAtMs !== undefined && lastRun !== undefined && { lastAtMs, lastRun }),
       ...(problem !== '' && { problem }),
-      ...(Number.isFinite(nextAtMs) && isWorkPaused(member) && { pause: workPausedText }),
+      ...(Number.isFinite(nextAtMs) && isWorkPaused(member) && { pause: pauseTextOf(member) }),
     }
   }
 

@@ -8,7 +8,7 @@ import { anyOutage, unreadableCodes } from '../../../../base/temporary-errors.ts
 import type { Member } from '../../../../kernel/member.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
-import { isWorkPaused, workPausedText } from '../../../members/work-pause.ts'
+import { isWorkPaused, pauseTextOf } from '../../../members/work-pause.ts'
 import { readWorkedOff } from '../code/worked-off.ts'
 import type { KnownWorkers } from '../code/live-workers.ts'
 import { storedProblemOf } from './inspect.ts'
@@ -129,7 +129,8 @@ export class StuckWarnings {
 
   async #warnIfPaused(key: string, { job, state }: RunRow): Promise<void> {
     if (state.kind !== 'ready') return
-    if (isWorkPaused(this.#member)) this.warnOnce('paused', `The run ${JSON.stringify(key)} waits. ${workPausedText}`)
+    if (isWorkPaused(this.#member))
+      this.warnOnce('paused', `The run ${JSON.stringify(key)} waits. ${pauseTextOf(this.#member)}`)
     if (job === undefined) return
     const queue = await this.#readQueue(job.queue)
     if (queue?.isPaused === true)
