@@ -429,6 +429,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly wakeAtMs: number | undefined
       readonly messages: readonly string[]
       readonly children: readonly string[]
+      /** A step waits for its next attempt. */
+      readonly isBackingOff?: true
       /** The thread has kept the function under `executionId`. */
       readonly isWarm?: boolean
       /** The execution has not ended. */

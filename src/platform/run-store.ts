@@ -105,7 +105,10 @@ export interface RunFacts {
   readonly dueMs?: number | undefined
   /** Set while the run is running. */
   readonly owner?: string | undefined
-  /** The ready run was running, and still counts for the limits of its queue. A claim clears it. */
+  /**
+   * The run was running, and keeps its place in its queue. If it is waiting, it *backs off*, and has a `dueMs`. A claim
+   * clears this.
+   */
   readonly isInterrupted?: true | undefined
   /** The run counts for the limits of its queue while that has `keepSlot`. Never set for a finished run. */
   readonly keepsSlot?: true | undefined
@@ -240,9 +243,9 @@ export interface Scope {
  * - A rate counts every claim, by the store's clock. It may merge the claims of 1/64 of its period into the latest.
  *   If the clock is set back, a rate still holds a run for one period at most.
  * - For a run that has a slot, a concurrency counts the running runs.
- * - For any other, it counts the running and the interrupted runs. The queue's concurrency leaves out the interrupted
- *   runs that are in no scope of the offer. With `keepSlot`, it counts the running runs or those that keep a slot,
- *   whichever are more.
+ * - For any other, it counts the running and the interrupted runs, but those that back off only if it is 1. The queue's
+ *   concurrency leaves out the interrupted runs that are in no scope of the offer. With `keepSlot`, it counts the
+ *   running runs or those that keep a slot, whichever are more.
  * - A claim sets `keepsSlot` if the queue has `keepSlot` and the lender keeps none, and otherwise clears it. An exempt
  *   run stays as it is.
  *

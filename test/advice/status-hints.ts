@@ -102,6 +102,14 @@ function failedProgram(cure: RegExp): Trial {
   }
 }
 
+async function heldUpQueue(program: Program): Promise<void> {
+  const queue = program.system.queue(`/queues/${program.name}`, { concurrency: 1 })
+  const job = (await served(program, program.failUntilFixed)).with({ queue })
+  const first = await job.with({ attempts: 2, backoff: { initialMs: hourMs, maxMs: hourMs } }).start()
+  await job.start()
+  await eventually(async () => assert.equal((await first.describe()).state, 'waiting'))
+}
+
 async function owedUndo(program: Program): Promise<void> {
   const order = await served(program, async () => {
     await step('charge', ignore, { undo: program.failUntilFixed, undoOptions: { attempts: 1 } })
@@ -354,6 +362,10 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
         await (await served(program, ignore)).with({ queue }).start()
       },
     },
+  ],
+  'queue-held-up': [
+    { cure: /--run-now/, inProgram: heldUpQueue },
+    { cure: /--cancel/, inProgram: heldUpQueue },
   ],
   'queue-behind': onlyShows,
   'schedule-unserved': onlyShows,

@@ -23,6 +23,7 @@ interface Example {
 const [ann, bob] = [{ group: 'ann' }, { group: 'bob' }]
 const running = { state: 'running' } as const
 const interrupted = { isInterrupted: true } as const
+const backingOff = { state: 'waiting', dueMs: Number.MAX_SAFE_INTEGER, isInterrupted: true } as const
 const keeping = { state: 'waiting', keepsSlot: true } as const
 const video = { module: 'video' }
 const besideVideo = (slots: number): Partial<Offer> => ({ others: [{ ...scopeOf('video'), slots }] })
@@ -62,6 +63,21 @@ const examples: Readonly<Record<string, Example>> = {
     runs: { a: {}, b: {}, theirs: { ...video, ...interrupted } },
     offer: besideVideo(5),
     claims: ['a'],
+  },
+  'a run that backs off fills a limit of 1, and no greater one': {
+    limits: { concurrency: 2, perGroup: 1 },
+    runs: { ann1: { ...ann, ...backingOff }, ann2: ann, bob1: bob, a: {}, b: {} },
+    claims: ['bob1', 'a'],
+  },
+  'a run that backs off holds up a queue that runs one at a time': {
+    limits: { concurrency: 1 },
+    runs: { a: backingOff, b: {} },
+    claims: [],
+  },
+  'a run that backs off without a worker keeps its place in its group, but not in its queue': {
+    limits: { concurrency: 1, perGroup: 1 },
+    runs: { ann1: { ...ann, ...video, ...backingOff }, ann2: ann, bob1: bob },
+    claims: ['bob1'],
   },
   'a kept slot is used by its borrowers, and by no run for its key': {
     limits: { concurrency: 1, keepSlot: true },

@@ -236,6 +236,8 @@ export class OperationGenerator {
     if (wasRunning && this.chance(0.15)) return before
     if (wasRunning && this.chance(0.2))
       return { ...facts, state: 'ready', dueMs: before.dueMs ?? this.nowMs, isInterrupted: true }
+    if (wasRunning && this.chance(0.2))
+      return { ...facts, state: 'waiting', dueMs: this.pick([this.#farMs, this.nearMs()]), isInterrupted: true }
     if (this.chance(wasRunning ? 0.5 : 0.1)) {
       const expiresMs = this.#maybe(0.7, this.nearMs())
       return { ...facts, state: this.pick(finishedStates), atMs: this.nowMs, keepsSlot: undefined, expiresMs }

@@ -99,16 +99,17 @@ class QueueClaim {
     const { limits, groupLimits } = this.#queue
     const { concurrency = limits.perGroup, rate = limits.ratePerGroup } = groupLimits.get(group) ?? {}
     const places = this.#groupPlaces.has(group) ? 1 : 0
-    return this.#hasRoom(run, group, (concurrency ?? Infinity) - places, (rate?.calls ?? Infinity) - places)
+    return this.#hasRoom(run, group, concurrency ?? Infinity, places, (rate?.calls ?? Infinity) - places)
   }
 
   #queueAdmits(run: RunEntry): boolean {
     const { concurrency = Infinity, rate } = this.#queue.limits
     const places = this.#queuePlaces.length
-    return this.#hasRoom(run, undefined, concurrency - places, (rate?.calls ?? Infinity) - places)
+    return this.#hasRoom(run, undefined, concurrency, places, (rate?.calls ?? Infinity) - places)
   }
 
-  #hasRoom(run: RunEntry, group: string | undefined, concurrency: number, calls: number): boolean {
+  #hasRoom(run: RunEntry, group: string | undefined, limit: number, places: number, calls: number): boolean {
+    const concurrency = limit - places
     if ((this.#queue.starts.get(group) ?? 0) >= calls) return false
     const all = [...this.#state.runs.values()]
       .map(({ facts }) => facts)
@@ -119,7 +120,7 @@ class QueueClaim {
       return Math.max(running, all.filter((facts) => facts.keepsSlot).length) < concurrency
     const scopes = [this.#offer, ...this.#offer.others]
     const interrupted = all
-      .filter((facts) => facts.isInterrupted && !facts.isExempt)
+      .filter((facts) => facts.isInterrupted && !facts.isExempt && (facts.state === 'ready' || limit === 1))
       .filter((facts) => group !== undefined || scopes.some((scope) => isInScope(facts, scope)))
     return running + interrupted.length < concurrency
   }

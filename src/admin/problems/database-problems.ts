@@ -6,6 +6,7 @@ import { type Problem, problem, type ProblemKind } from './system-problem.ts'
 
 /** These would blame workers or consumers for what a pause of all work holds up. */
 const causedByPause: readonly ProblemKind[] = [
+  'queue-held-up',
   'queue-behind',
   'schedule-late',
   'alarm-late',

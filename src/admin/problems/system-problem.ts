@@ -200,6 +200,11 @@ const kinds = {
     ({ subject }) => `Jobs wait in the paused queue ${subject}`,
     'Resume the queue when its jobs may run.',
   ],
+  'queue-held-up': [
+    'warning',
+    ({ subject, example }) => `Jobs of ${subject} wait for the backoff of ${example}`,
+    'Fix the cause, and run the job now. Or cancel it, so that the later jobs go on without it.',
+  ],
   'queue-behind': [
     'warning',
     ({ subject }) => `The oldest job of ${subject} is growing older`,

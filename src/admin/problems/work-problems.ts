@@ -13,6 +13,8 @@ import { listTopics } from '../../services/coordination/topics/client.ts'
 import { oldestMessagesOf, topicTable } from '../../services/coordination/topics/inspect.ts'
 import { objectsWithNextAlarms } from '../../services/durable/objects/inspect.ts'
 import {
+  type Backoff,
+  longestBackoffOf,
   oldestReadyJobs,
   type QueueSurvey,
   queueTable,
@@ -63,6 +65,8 @@ const standstillMsMax = 60_000
 const queueWaitMsMax = 600_000
 /** A queue that is working also has no running job between two jobs, but not for this long. */
 const betweenJobsMsMax = 1_000
+/** A backoff is reported if the jobs behind it will have waited this long by its end. */
+const backoffMsMax = 10_000
 const lateMsMax = 30_000
 const flappingFailuresMin = 3
 const flappingWindowMs = 900_000
@@ -120,7 +124,10 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
     const { path: subject, oldestWaitMs, isPaused, running, ready, rate, ratePerGroup } = queue
     const waitMs = oldestWaitMs === undefined ? 0 : oldestWaitMs + nowMs - member.clock.wallMs()
     const show = `cardumen work queues ${shellWord(subject)}`
-    let isIdle = running === 0 && (isPaused || (rate ?? ratePerGroup) === undefined)
+    const backoff = isPaused ? undefined : await longestBackoffOf(member.engine, queue)
+    if (backoff !== undefined && backoff.untilMs - backoff.sinceMs > backoffMsMax)
+      return heldUpProblem(subject, backoff, nowMs)
+    let isIdle = running === 0 && backoff === undefined && (isPaused || (rate ?? ratePerGroup) === undefined)
     const standsStill = isIdle && !isPaused && waitMs > standstillMsMax
     const isOnDemand = standsStill && (await waitsForWorkOff(system, queue, nowMs))
     if (standsStill) isIdle = !isOnDemand && !(await startsJobWithin(member, queue, betweenJobsMsMax))
@@ -136,6 +143,14 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
     return problem('queue-behind', { ...common, why, commands: [show], severity: isIdle ? 'error' : 'warning' })
   })
   return { facts, problems: (await Promise.all(looks)).flat() }
+}
+
+function heldUpProblem(subject: string, { key, group, sinceMs, untilMs, failure }: Backoff, nowMs: number): Problem {
+  const held = group === undefined ? 'The queue' : `The group ${JSON.stringify(group)}`
+  const wait = `${held} runs one job at a time, and the next attempt of ${key} is due in ${duration(Math.max(0, untilMs - nowMs))}.`
+  const commands = ['', '--run-now ', '--cancel '].map((option) => `cardumen work runs ${option}${lastArgument(key)}`)
+  const why = failure === undefined ? wait : `${wait} The last error: ${failure}`
+  return problem('queue-held-up', { subject, example: key, sinceMs, why, commands })
 }
 
 async function waitsForWorkOff({ internals: { member } }: System, { id }: QueueFacts, nowMs: number): Promise<boolean> {

@@ -1714,10 +1714,12 @@ begin
     slot_wakes_ms := slot_wakes_ms || case when (budget.concurrency < 1 + budget.reserved + case
       when true then budget.running
       when settings.keep_slot then greatest(budget.running, budget.kept)
+      when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
       else budget.running + budget.interrupted - 0 end) then 'Infinity' when (budget.rate_calls < 1 + budget.reserved + budget.started) then @.rate_end(budget) end;
     wakes_ms := wakes_ms || case when (budget.concurrency < 1 + budget.reserved + case
       when false then budget.running
       when settings.keep_slot then greatest(budget.running, budget.kept)
+      when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
       else budget.running + budget.interrupted - 0 end) then 'Infinity' when (budget.rate_calls < 1 + budget.reserved + budget.started) then @.rate_end(budget) end;
     if wakes_ms[cardinality(wakes_ms)] is not null then
       ranks := null;
@@ -1855,6 +1857,7 @@ begin
     if total.has_only_ends and (has_blockers or (budget.concurrency < 1 + budget.reserved + case
       when false then budget.running
       when settings.keep_slot then greatest(budget.running, budget.kept)
+      when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
       else budget.running + budget.interrupted - 0 end)) is not true then
       unaffected := unaffected || total.group_id;
     end if;
@@ -1952,7 +1955,8 @@ begin
   into moves
   from reset;
   moves := moves || array(
-    select (queue, group_id, case when settings.is_limited and run.state = 'running' and run.is_exempt is null then 1 else 0 end, case when settings.is_limited and run.state = 'ready' and run.is_interrupted and run.is_exempt is null then 1 else 0 end, case when settings.is_limited and run.keeps_slot and settings.keep_slot then 1 else 0 end, true)::@.move
+    select (queue, group_id, case when settings.is_limited and run.state = 'running' and run.is_exempt is null then 1 else 0 end, case when settings.is_limited and run.state = 'ready' and run.is_interrupted and run.is_exempt is null then 1 else 0 end, case when settings.is_limited and (case when settings.keep_slot then run.keeps_slot
+      else run.state = 'waiting' and run.is_interrupted and run.is_exempt is null end) then 1 else 0 end, true)::@.move
     from (
       select * from @.live_runs where state = 'running' and queue = settings.id
       union all
@@ -2332,7 +2336,8 @@ begin
               settings.id := old.queue;
             end if;
             if settings.is_limited or old.line <> '' then
-              moves := moves || (old.queue, old.group_id, case when settings.is_limited and old.state = 'running' and old.is_exempt is null then -1 else 0 end, case when settings.is_limited and old.state = 'ready' and old.is_interrupted and old.is_exempt is null then -1 else 0 end, case when settings.is_limited and old.keeps_slot and settings.keep_slot then -1 else 0 end, true)::@.move;
+              moves := moves || (old.queue, old.group_id, case when settings.is_limited and old.state = 'running' and old.is_exempt is null then -1 else 0 end, case when settings.is_limited and old.state = 'ready' and old.is_interrupted and old.is_exempt is null then -1 else 0 end, case when settings.is_limited and (case when settings.keep_slot then old.keeps_slot
+                else old.state = 'waiting' and old.is_interrupted and old.is_exempt is null end) then -1 else 0 end, true)::@.move;
             end if;
             if old.lane is not null then
               -- The lane may be parked until a time that only this run has needed.
@@ -2359,7 +2364,8 @@ begin
               end if;
             end if;
             if new.state = 'running' or new.is_interrupted or new.keeps_slot then
-              moves := moves || (new.queue, new.group_id, case when settings.is_limited and new.state = 'running' and new.is_exempt is null then 1 else 0 end, case when settings.is_limited and new.state = 'ready' and new.is_interrupted and new.is_exempt is null then 1 else 0 end, case when settings.is_limited and new.keeps_slot and settings.keep_slot then 1 else 0 end, new.lane is null)::@.move;
+              moves := moves || (new.queue, new.group_id, case when settings.is_limited and new.state = 'running' and new.is_exempt is null then 1 else 0 end, case when settings.is_limited and new.state = 'ready' and new.is_interrupted and new.is_exempt is null then 1 else 0 end, case when settings.is_limited and (case when settings.keep_slot then new.keeps_slot
+                else new.state = 'waiting' and new.is_interrupted and new.is_exempt is null end) then 1 else 0 end, new.lane is null)::@.move;
             end if;
           elsif settings.followed_until_ms is not null and new.state is distinct from old.state then
             if settings.followed_until_ms > floor(date_part('epoch', clock_timestamp()) * 1000) then
@@ -2739,8 +2745,8 @@ declare
   run @.live_runs;
 begin
   select * into run from @.live_runs where key = of_key;
-  interrupted := -(run.is_interrupted is true)::int;
-  kept := 0;
+  interrupted := -(run.is_interrupted is true and run.state = 'ready')::int;
+  kept := -(run.is_interrupted is true and run.state = 'waiting')::int;
   if keep_slot then
     is_keeper := not @.borrows_slot(run);
     kept := is_keeper::int - (run.keeps_slot is true)::int;
@@ -2817,12 +2823,14 @@ begin
 end $$;
 
 -- Counts the interrupted runs in those of the lanes that no live worker takes.
-create function @.stranded_of(rest @.lanes[], served @.lanes[]) returns int language plpgsql as $$
+create function @.stranded_of(rest @.lanes[], served @.lanes[], counts_backoffs bool) returns int language plpgsql as $$
 begin
   return (
     select count(*)
     from unnest(rest) lane, lateral (select from @.live_runs where lane = lane.id and is_interrupted offset 0) runs
-    where lane.rank < 256 and lane.id <> all(array(select id from unnest(served)))
+    where lane.rank < 256
+      and (counts_backoffs or not lane.is_waiting)
+      and lane.id <> all(array(select id from unnest(served)))
   );
 end $$;
 
@@ -2904,7 +2912,11 @@ begin
       retry_ms := @.free_rated_heads(queue_lanes, scope, effects.version + 1, clock_ms);
     end if;
     whole := @.budget_of(settings, '', clock_ms);
-    ignored_count := case when whole.interrupted > 0 then @.stranded_of(rest, served) else 0 end;
+    ignored_count := case
+      when whole.interrupted > 0 or whole.concurrency = 1 and whole.kept > 0
+        then @.stranded_of(rest, served, whole.concurrency = 1)
+      else 0
+    end;
     behind_count := 0;
     takers := '{}';
   end if;
@@ -3061,6 +3073,7 @@ begin
       exit when (whole.concurrency < 1 + whole.reserved + case
         when true then whole.running
         when settings.keep_slot then greatest(whole.running, whole.kept)
+        when whole.concurrency = 1 then whole.running + whole.interrupted + whole.kept - 0
         else whole.running + whole.interrupted - 0 end);
       others := coalesce(others, @.others_of(offer));
       taker := @.taker_of(first.lane, served, others, places, takers);
@@ -3125,6 +3138,7 @@ begin
       exit when (whole.concurrency < 1 + whole.reserved + case
         when has_slot then whole.running
         when settings.keep_slot then greatest(whole.running, whole.kept)
+        when whole.concurrency = 1 then whole.running + whole.interrupted + whole.kept - ignored_count
         else whole.running + whole.interrupted - ignored_count end);
       if (whole.rate_calls < 1 + whole.reserved + whole.started) then
         retry_ms := least(retry_ms, @.rate_end(whole));
@@ -3155,6 +3169,7 @@ begin
         if (budget.concurrency < 1 + budget.reserved + case
           when has_slot then budget.running
           when settings.keep_slot then greatest(budget.running, budget.kept)
+          when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
           else budget.running + budget.interrupted - 0 end) then
           if first.is_own and budget.reserved > 0 then
             overtakers := overtakers || first;
@@ -3193,7 +3208,7 @@ begin
         takers := takers || taker;
         whole.reserved := whole.reserved + 1;
         -- An interrupted run must not count twice.
-        if has_slot then
+        if has_slot and (first.due_ms is null or whole.concurrency = 1) then
           ignored_count := ignored_count + 1;
         end if;
       end if;
@@ -3511,7 +3526,10 @@ begin
       or bool_or(wake_ms is null and version <= effects.version)
       and (may_park or max(version) <= effects.version + 1 - 1024);
   end if;
-  if found then
+  -- A run of other workers that backs off holds up the queue only as long as those are alive.
+  if found and (
+    choice.rest is not null and settings.keep_slot is not true and settings.concurrency = 1 and (choice.whole).kept > 0
+  ) is not true then
     is_parked := @.park_queue(
       effects, offer, of_queue, own, choice.budgets || choice.whole, choice.floors,
       coalesce(choice.retry_ms, 'Infinity'), has_roster, clock_ms

@@ -1,5 +1,5 @@
 /** Counts runs against the limits of one queue or group while a claim chooses them. */
-import type { Rate, RecentStarts, RunFacts } from '../run-store.ts'
+import type { Rate, RecentStarts, RunFacts, RunState } from '../run-store.ts'
 import type { Candidate } from './lines.ts'
 import { nextStartAtMs } from './rate.ts'
 import { type Holders, never, type QueueSource, type Wake, wholeQueue } from './source.ts'
@@ -20,7 +20,9 @@ export class Budget {
     this.concurrency = (group === wholeQueue ? limits.concurrency : (own?.concurrency ?? limits.perGroup)) ?? Infinity
     this.#keepsSlots = limits.keepSlot === true
     this.#holders =
-      this.concurrency < Infinity ? { ...queue.holdersOf(group) } : { running: 0, interrupted: 0, kept: 0 }
+      this.concurrency < Infinity
+        ? { ...queue.holdersOf(group) }
+        : { running: 0, interrupted: 0, backingOff: 0, kept: 0 }
     this.#starts = this.rate === undefined ? [] : queue.startsOf(group)
     this.#clockMs = clockMs
   }
@@ -40,18 +42,18 @@ export class Budget {
   take(facts: RunFacts, keepsSlot: boolean): void {
     this.#taken++
     this.#holders.running++
-    if (facts.isInterrupted) this.#holders.interrupted--
+    if (facts.isInterrupted) this.removeInterrupted(facts.state, 1)
     this.#holders.kept += Number(keepsSlot) - Number(facts.keepsSlot === true)
   }
 
-  /** Interrupted runs that no live worker can execute must not stop the whole queue. */
-  lendSlots(count: number): void {
-    this.#holders.interrupted -= count
+  removeInterrupted(state: RunState, count: number): void {
+    this.#holders[state === 'waiting' ? 'backingOff' : 'interrupted'] -= count
   }
 
   #slotsUsed(hasSlot: boolean): number {
-    const { running, interrupted, kept } = this.#holders
+    const { running, interrupted, backingOff, kept } = this.#holders
     if (hasSlot) return running
-    return this.#keepsSlots ? Math.max(running, kept) : running + interrupted
+    if (this.#keepsSlots) return Math.max(running, kept)
+    return running + interrupted + (this.concurrency === 1 ? backingOff : 0)
   }
 }

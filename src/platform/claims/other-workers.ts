@@ -49,6 +49,6 @@ export class OtherWorkers {
   }
 }
 
-export function sumOf(lanes: readonly LaneCount[]): number {
+function sumOf(lanes: readonly LaneCount[]): number {
   return lanes.reduce((sum, { count }) => sum + count, 0)
 }

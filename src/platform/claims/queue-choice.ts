@@ -13,7 +13,7 @@ import {
   lineOf,
   type Turn,
 } from './lines.ts'
-import { OtherWorkers, sumOf } from './other-workers.ts'
+import { OtherWorkers } from './other-workers.ts'
 import { stoppedUntilMsOf } from './queue-state.ts'
 import { type ClaimSource, earlierOf, never, type QueueSource, type Wake, wholeQueue } from './source.ts'
 
@@ -75,12 +75,13 @@ export class QueueChoice<Run extends Candidate> {
     this.isBlocked = !this.#dependsOnWorkers
   }
 
+  /** Interrupted runs that no live worker can execute must not stop the whole queue. */
   #lendSlots(): void {
     const budget = this.#budgetOf(wholeQueue)
     if (budget.concurrency === Infinity) return
     const lanes = this.queue.interrupted()
     this.#dependsOnWorkers ||= lanes.length > 0
-    budget.lendSlots(sumOf(lanes.filter((lane) => !this.#isServed(lane))))
+    for (const lane of lanes) if (!this.#isServed(lane)) budget.removeInterrupted(lane.state, lane.count)
   }
 
   *#runsWithSlot(runs: Iterable<Run>): Generator<Chosen<Run>, void> {

@@ -24,7 +24,7 @@ export interface QueueSource<Run extends Candidate> {
   limitsOf(group: string): GroupLimits | undefined
   startsOf(group: string): RecentStarts
   holdersOf(group: string): Holders
-  interrupted(): readonly LaneCount[]
+  interrupted(): readonly (LaneCount & Pick<Line, 'state'>)[]
   keepsSlot(key: string): boolean
   /**
    * The due runs that have a slot, in the order of `compareRuns`. Of those not yet due, at least each lane's first.
@@ -48,7 +48,10 @@ export interface LaneCount extends Lane {
 /** An exempt run counts only as `kept`. */
 export interface Holders {
   running: number
+  /** The interrupted runs that are ready. */
   interrupted: number
+  /** The interrupted runs that are waiting. */
+  backingOff: number
   kept: number
 }
 

@@ -183,16 +183,18 @@ export class IndexedQueue {
   }
 
   #holdersOf(group: string): Holders {
-    return this.#holderCounts.get(group) ?? { running: 0, interrupted: 0, kept: 0 }
+    return this.#holderCounts.get(group) ?? { running: 0, interrupted: 0, backingOff: 0, kept: 0 }
   }
 
   #count(facts: RunFacts, change: number): void {
     for (const group of new Set([wholeQueue, facts.group])) {
       const holders = this.#holdersOf(group)
       if (facts.state === 'running' && !facts.isExempt) holders.running += change
-      if (facts.isInterrupted && !facts.isExempt) holders.interrupted += change
+      if (facts.isInterrupted && !facts.isExempt)
+        holders[facts.state === 'waiting' ? 'backingOff' : 'interrupted'] += change
       if (facts.keepsSlot) holders.kept += change
-      if (holders.running + holders.interrupted + holders.kept === 0) this.#holderCounts.delete(group)
+      if (holders.running + holders.interrupted + holders.backingOff + holders.kept === 0)
+        this.#holderCounts.delete(group)
       else this.#holderCounts.set(group, holders)
     }
   }

@@ -539,7 +539,7 @@ export interface QueueOptions {
   /** Like `rate`, for each group. Does not apply to jobs without a group. */
   readonly ratePerGroup?: { readonly calls: number; readonly perMs: number } | null | undefined
   /**
-   * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps, waits or backs off.
+   * A job that has begun counts for `concurrency` and `perGroup` until its end, also while it sleeps or waits.
    * Jobs that its steps add to the same queue belong to its slot. Default false.
    *
    * Jobs that had begun before it was set take a slot at their next claim. `false` or `null` frees all kept slots.

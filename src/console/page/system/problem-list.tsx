@@ -168,6 +168,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `Hay tareas esperando en la cola en pausa ${subject}`,
     'Reanúdela cuando puedan ejecutarse.',
   ],
+  'queue-held-up': ({ subject, example }) => [
+    `Hay tareas de ${subject} que esperan el próximo intento de ${example}`,
+    'Corrija la causa y ejecute esa tarea ahora. O cancélela, para que las demás sigan sin ella.',
+  ],
   'queue-behind': ({ subject }) => [
     `La tarea más antigua de ${subject} espera cada vez más`,
     'Añada miembros, suba los límites de la cola o mire las tareas en curso.',

@@ -4,6 +4,8 @@
  * A *tally* counts the runs of a group that take a place, and has its recent starts. That of the empty group counts the
  * whole queue, and has the turns of the runs without a group. Runs are counted only while their queue has a limit. A
  * *budget* is a tally with its limits, as a routine holds it while it works.
+ *
+ * In a queue without `keep_slot`, `kept` counts the runs that back off.
  */
 
 /** A rate merges the starts within this fraction of its period. */
@@ -14,7 +16,8 @@ export function countsSql(run: string, sign: 1 | -1 = 1): string {
   const counted = [
     `${run}.state = 'running' and ${run}.is_exempt is null`,
     `${run}.state = 'ready' and ${run}.is_interrupted and ${run}.is_exempt is null`,
-    `${run}.keeps_slot and settings.keep_slot`,
+    `(case when settings.keep_slot then ${run}.keeps_slot
+      else ${run}.state = 'waiting' and ${run}.is_interrupted and ${run}.is_exempt is null end)`,
   ]
   return counted.map((condition) => `case when settings.is_limited and ${condition} then ${sign} else 0 end`).join(', ')
 }
@@ -24,6 +27,7 @@ export function isFullSql(budget: string, hasSlot: string, ignored = '0'): strin
   return `(${budget}.concurrency < 1 + ${budget}.reserved + case
     when ${hasSlot} then ${budget}.running
     when settings.keep_slot then greatest(${budget}.running, ${budget}.kept)
+    when ${budget}.concurrency = 1 then ${budget}.running + ${budget}.interrupted + ${budget}.kept - ${ignored}
     else ${budget}.running + ${budget}.interrupted - ${ignored} end)`
 }
 

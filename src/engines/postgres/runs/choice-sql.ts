@@ -114,7 +114,11 @@ const prepareLimits = `
     retry_ms := @.free_rated_heads(queue_lanes, scope, effects.version + 1, clock_ms);
   end if;
   whole := @.budget_of(settings, '', clock_ms);
-  ignored_count := case when whole.interrupted > 0 then @.stranded_of(rest, served) else 0 end;
+  ignored_count := case
+    when whole.interrupted > 0 or whole.concurrency = 1 and whole.kept > 0
+      then @.stranded_of(rest, served, whole.concurrency = 1)
+    else 0
+  end;
   behind_count := 0;
   takers := '{}';`
 
@@ -249,7 +253,7 @@ const checkLimits = `
     takers := takers || taker;
     whole.reserved := whole.reserved + 1;
     -- An interrupted run must not count twice.
-    if has_slot then
+    if has_slot and (first.due_ms is null or whole.concurrency = 1) then
       ignored_count := ignored_count + 1;
     end if;
   end if;
@@ -370,8 +374,8 @@ declare
   run @.live_runs;
 begin
   select * into run from @.live_runs where key = of_key;
-  interrupted := -(run.is_interrupted is true)::int;
-  kept := 0;
+  interrupted := -(run.is_interrupted is true and run.state = 'ready')::int;
+  kept := -(run.is_interrupted is true and run.state = 'waiting')::int;
   if keep_slot then
     is_keeper := not @.borrows_slot(run);
     kept := is_keeper::int - (run.keeps_slot is true)::int;
@@ -440,12 +444,14 @@ begin
 end $$;
 
 -- Counts the interrupted runs in those of the lanes that no live worker takes.
-create function @.stranded_of(rest @.lanes[], served @.lanes[]) returns int language plpgsql as $$
+create function @.stranded_of(rest @.lanes[], served @.lanes[], counts_backoffs bool) returns int language plpgsql as $$
 begin
   return (
     select count(*)
     from unnest(rest) lane, lateral (select from @.live_runs where lane = lane.id and is_interrupted offset 0) runs
-    where lane.rank < ${slotRanks} and lane.id <> all(array(select id from unnest(served)))
+    where lane.rank < ${slotRanks}
+      and (counts_backoffs or not lane.is_waiting)
+      and lane.id <> all(array(select id from unnest(served)))
   );
 end $$;
 

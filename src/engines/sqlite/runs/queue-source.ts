@@ -1,5 +1,6 @@
 /** One queue, as the choice of a claim reads it from the tables. */
 import { isInScope, type Lane, type Line } from '../../../platform/claims/lines.ts'
+import { isLimited } from '../../../platform/claims/queue-choice.ts'
 import type { QueueState } from '../../../platform/claims/queue-state.ts'
 import {
   earlierOf,
@@ -29,11 +30,25 @@ type LineRow = readonly [names: string, dueMs: number, order: number, turnMs: nu
 
 const holders = `runs INDEXED BY runs_holding WHERE ${isHolderSql} AND queue = +?`
 const countHolders = `
-  SELECT total(state = 'running' AND NOT is_exempt), total(is_interrupted AND NOT is_exempt), total(keeps_slot)
+  SELECT total(state = 'running' AND NOT is_exempt), total(keeps_slot),
+    total(is_interrupted AND NOT is_exempt AND state <> 'waiting'),
+    total(is_interrupted AND NOT is_exempt AND state = 'waiting')
   FROM ${holders}`
 const withSlot = (state: RunState): string =>
   `runs INDEXED BY runs_${state}_with_slot WHERE state = '${state}' AND ${mayHaveSlotSql} AND line_queue = ?`
 const slotOrder = 'line_priority, line_due_ms, position, key'
+const slotQueries = (condition: string): { readonly due: string; readonly next: string } => ({
+  due: `
+    SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('ready')} ${condition}
+    UNION ALL
+    SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('waiting')} ${condition} AND due_ms <= ?
+    ORDER BY ${slotOrder} ${paged}`,
+  next: `
+    SELECT ${runColumns}
+    FROM ${withSlot('waiting')} ${condition} AND due_ms > ? AND module = ? AND route = ?
+    ORDER BY due_ms
+    LIMIT 1`,
+})
 const firstWake = (parkedFor: string): string => `(
   SELECT min(wake_ms)
   FROM run_lines INDEXED BY run_lines_in_order
@@ -44,20 +59,11 @@ const sql = {
   holdersOfQueue: countHolders,
   holdersOfGroup: `${countHolders} AND group_name = ?`,
   interruptedByLane: `
-    SELECT json_object('queue', queue, 'module', module, 'route', route, 'count', count(*))
+    SELECT json_object('queue', queue, 'module', module, 'route', route, 'state', state, 'count', count(*))
     FROM ${holders} AND is_interrupted AND NOT is_exempt
-    GROUP BY module, route`,
-  interrupted: `SELECT ${runColumns} FROM ${withSlot('ready')} AND is_interrupted ORDER BY ${slotOrder} ${paged}`,
-  dueWithSlot: `
-    SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('ready')}
-    UNION ALL
-    SELECT ${runColumns}, ${slotOrder} FROM ${withSlot('waiting')} AND due_ms <= ?
-    ORDER BY ${slotOrder} ${paged}`,
-  nextWithSlot: `
-    SELECT ${runColumns}
-    FROM ${withSlot('waiting')} AND due_ms > ? AND module = ? AND route = ?
-    ORDER BY due_ms
-    LIMIT 1`,
+    GROUP BY module, route, state`,
+  interrupted: slotQueries('AND is_interrupted'),
+  withSlot: slotQueries(''),
   borrowers: `
     SELECT ${runColumns}
     FROM runs INDEXED BY runs_by_flag
@@ -109,12 +115,12 @@ export class TableQueue implements QueueSource<StoredRun> {
       group === wholeQueue
         ? this.#queries.row(sql.holdersOfQueue, this.id)
         : this.#queries.row(sql.holdersOfGroup, this.id, group)
-    const [running, interrupted, kept] = row as [number, number, number]
-    return { running, interrupted, kept }
+    const [running, kept, interrupted, backingOff] = row as [number, number, number, number]
+    return { running, interrupted, backingOff, kept }
   }
 
-  interrupted(): readonly LaneCount[] {
-    return this.#queries.parsed<LaneCount>(sql.interruptedByLane, this.id)
+  interrupted(): readonly (LaneCount & Pick<Line, 'state'>)[] {
+    return this.#queries.parsed(sql.interruptedByLane, this.id)
   }
 
   keepsSlot(key: string): boolean {
@@ -124,10 +130,11 @@ export class TableQueue implements QueueSource<StoredRun> {
   *runsWithSlot(): Generator<StoredRun, void> {
     const { id } = this
     const { nowMs } = this.#look.offer
-    if (this.state.limits.keepSlot !== true) return yield* runsIn(this.#queries.lazily(sql.interrupted, id))
-    yield* runsIn(this.#queries.lazily(sql.dueWithSlot, id, id, nowMs))
-    for (const { module, route } of this.ownLanes)
-      yield* runsIn(this.#queries.rows(sql.nextWithSlot, id, nowMs, module, route))
+    const { due, next } = this.state.limits.keepSlot === true ? sql.withSlot : sql.interrupted
+    yield* runsIn(this.#queries.lazily(due, id, id, nowMs))
+    // Without limits, no line is parked for a slot, so its head tells when it is due.
+    if (!isLimited(this)) return
+    for (const { module, route } of this.ownLanes) yield* runsIn(this.#queries.rows(next, id, nowMs, module, route))
   }
 
   borrowersOf(key: string): readonly StoredRun[] {

@@ -7,8 +7,8 @@ import type { Engine } from '../../../platform/engine.ts'
 import type { QueueSettings, RunCount, RunEntry, RunSelector } from '../../../platform/run-store.ts'
 import { tableById } from '../../../store/row-formats.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
-import { type CountOrHeld, readWorkerRow, withHeldRuns } from '../runs/client.ts'
-import { totalOf } from '../runs/read/inspect.ts'
+import { type CountOrHeld, readableRunOf, readWorkerRow, withHeldRuns } from '../runs/client.ts'
+import { retryingOf, totalOf } from '../runs/read/inspect.ts'
 import type { QueueCounts, QueueDescription, StoredLimits } from '../run-types.ts'
 import { describeQueue, ifUnreadable, type ListedQueue } from './client.ts'
 import { countedStateOf, queueCountsOf, registryPrefix, unfinishedStates } from './rows.ts'
@@ -19,6 +19,7 @@ const storedStates = [...states, 'stopped'] as const
 const countedFacts = ['queue', 'state', 'owner', 'isExempt'] as const
 const readyRunsMax = 2_000
 const watchedJobsMax = 32
+const backoffJobsMax = 256
 const lookEveryMs = 100
 const queuesSampledMax = 200
 /** A sample of the history counts the waiting jobs only in a system with fewer unfinished runs. */
@@ -113,6 +114,39 @@ async function countByState({ runs: store }: Engine, queue: string, jobsMax: num
 
 export function oldestReadyJobs(engine: Engine, queue: string, runsMax: number): Promise<readonly RunEntry[]> {
   return engine.runs.find({ queue, states: ['ready'] }, { by: 'dueMs', runsMax })
+}
+
+/** A job that keeps its place while it waits for another attempt. */
+export interface Backoff {
+  readonly key: string
+  /** Unset if it holds up the whole queue. */
+  readonly group: string | undefined
+  /** Since when the oldest job behind it has been ready. */
+  readonly sinceMs: number
+  readonly untilMs: number
+  readonly failure: string | undefined
+}
+
+/** The backoff that makes a ready job wait longest. It looks at the first jobs of each state. */
+export async function longestBackoffOf(engine: Engine, queue: QueueSurvey): Promise<Backoff | undefined> {
+  const { id, concurrency, perGroup, groupLimits = [], ready, waiting } = queue
+  const limits = [concurrency, perGroup, ...groupLimits.map((each) => each.concurrency)]
+  if (ready === 0 || waiting === 0 || !limits.includes(1)) return undefined
+  const [later, behind] = await Promise.all([
+    engine.runs.find({ queue: id, states: ['waiting'] }, { by: 'dueMs', runsMax: backoffJobsMax }),
+    oldestReadyJobs(engine, id, backoffJobsMax),
+  ])
+  const backoffs = later.flatMap((entry) => {
+    const { isInterrupted, dueMs: untilMs } = entry.facts
+    const group = concurrency === 1 ? undefined : entry.facts.group
+    const sinceMs = behind.find(({ facts }) => group === undefined || facts.group === group)?.facts.dueMs
+    return isInterrupted && sinceMs !== undefined && untilMs !== undefined ? { entry, group, sinceMs, untilMs } : []
+  })
+  const [longest] = backoffs.sort((left, right) => right.untilMs - right.sinceMs - (left.untilMs - left.sinceMs))
+  if (longest === undefined) return undefined
+  const { entry, ...rest } = longest
+  const run = readableRunOf(entry)
+  return { ...rest, key: entry.key, failure: run && (await retryingOf(engine, run))?.failure }
 }
 
 /** Whether a job runs within `ms`. One that is over between two looks shows by its end, or by having left the head of the queue. */

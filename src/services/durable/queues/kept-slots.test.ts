@@ -1,4 +1,4 @@
-/** Queues with `keepSlot`, in a simulated world. m4 only adds jobs. */
+/** Jobs that keep their slots or their places, in a simulated world. m4 only adds jobs. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { notQuick } from '../../../../test/support/effort.ts'
@@ -6,7 +6,9 @@ import { prefixes } from '../../../platform/keyed-runs/run-key-layout.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
+import { RetryAfterError } from '../replay/retry-errors.ts'
 import type { QueueOptions, RunHandle, StartOptions } from '../run-types.ts'
+import { longestBackoffOf, sampledQueues, surveyQueues } from './inspect.ts'
 
 const path = '/queues/sync'
 type Calling = keyof typeof childOptions
@@ -17,7 +19,7 @@ const childOptions = {
   'calls a parent outside the queue': {},
   'calls a shared parent outside the queue': { key: 'invoice', onConflict: 'use-existing' },
 } as const
-type Shape = 'sleeps' | 'lingers' | 'fails once' | 'calls' | 'cleans up' | Calling
+type Shape = 'sleeps' | 'lingers' | 'fails once' | 'repeats a step' | 'postpones' | 'calls' | 'cleans up' | Calling
 
 interface Bed {
   readonly world: World
@@ -34,7 +36,7 @@ function play(name: string, limits: QueueOptions, director: (bed: Bed) => Promis
     playOnHosts(
       (world) =>
         world.on('m4', (system) => {
-          const queue = system.queue(path, { ...limits, keepSlot: true })
+          const queue = system.queue(path, { keepSlot: true, ...limits })
           const { work } = system.import<{ work: (label: string, shape: Shape) => void }>('file:///work.ts')
           const add: Bed['add'] = (label, shape, options) => work.with({ queue, ...options }).start(label, shape)
           return director({ world, system, notes, add })
@@ -47,6 +49,14 @@ function play(name: string, limits: QueueOptions, director: (bed: Bed) => Promis
               const step = durableStep?.() ?? assert.fail()
               await step('begin', () => void notes.push(`+${label}`))
               if (shape === 'fails once' && failed.size < failed.add(label).size) throw new Error('Not yet.')
+              const failOnce = (): void => {
+                if (failed.size === failed.add(label).size) return
+                throw shape === 'postpones'
+                  ? new RetryAfterError('Not yet.', 2_000, { usesAttempt: false })
+                  : new Error('Not yet.')
+              }
+              if (shape === 'repeats a step' || shape === 'postpones')
+                await step('push', failOnce, { attempts: 2, backoff: { initialMs: 20_000 } })
               if (shape === 'sleeps' || shape === 'lingers') await step.sleep('nap', shape === 'sleeps' ? 2_000 : 1e9)
               if (shape === 'cleans up') await step.sleep('nap', 1e9).catch(() => step.sleep('undo', 3_000))
               const call = (child: string) => step.with({ queue: path }).call(child, work, label + child, 'sleeps')
@@ -177,4 +187,73 @@ describe('a job that keeps its slot', () => {
     await parent.result()
     assert.deepEqual(notes, ['+a', '+a1', '-a1', '+a2', '-a2', '-a'])
   })
+})
+
+describe('a job that backs off without keepSlot', () => {
+  const retries = { attempts: 2, backoff: { initialMs: 2_000 } }
+
+  play(
+    'holds up a queue with a limit of 1, unlike one that sleeps',
+    { concurrency: 1, keepSlot: false },
+    async ({ notes, add }) => {
+      const first = await add('a', 'repeats a step')
+      await add('b', 'fails once', retries)
+      await add('c', 'postpones')
+      await add('d', 'sleeps')
+      const last = await add('e', 'sleeps')
+      await first.result()
+      await last.result()
+      assert.equal(notes.slice(0, 8).join(' '), '+a -a +b -b +c -c +d +e')
+    },
+  )
+
+  play(
+    'holds up only its group, is named, and goes first after runNow',
+    { concurrency: 2, perGroup: 1, keepSlot: false },
+    async ({ world, system, notes, add }) => {
+      const { member } = system.internals
+      const first = await add('a1', 'repeats a step', { group: 'a' })
+      await add('b1', 'repeats a step', { group: 'b' })
+      const next = await add('a2', 'sleeps', { group: 'a' })
+      await (await add('c', 'sleeps', { group: 'c' })).result()
+      const [queue] = await surveyQueues(member, (await sampledQueues(member.engine)).queues, 9)
+      const backoff = await longestBackoffOf(member.engine, queue ?? assert.fail())
+      assert.partialDeepStrictEqual(backoff, { key: first.key, group: 'a', failure: 'Not yet.' })
+      await system.queue(path).pause()
+      assert(await first.runNow())
+      await system.queue(path).resume()
+      await next.result()
+      await world.until(() => notes.includes('-b1'), { withinMs: 60_000, what: 'the other backoff ends' })
+      assert.equal(notes.filter((note) => note.includes('a')).join(' '), '+a1 -a1 +a2 -a2')
+    },
+  )
+
+  play('frees its slot under a greater limit', { concurrency: 2, keepSlot: false }, async ({ notes, add }) => {
+    await Promise.all([add('a', 'repeats a step'), add('b', 'repeats a step')])
+    await (await add('c', 'sleeps')).result()
+    assert.deepEqual(
+      notes.filter((note) => note.startsWith('-')),
+      ['-c'],
+    )
+  })
+})
+
+describe('a debounced or throttled run', () => {
+  for (const kind of ['debounce', 'throttle'])
+    for (const queue of [path, undefined])
+      play(
+        `waits for the earlier run of its ${kind} key, ${queue ? 'in' : 'without'} a queue`,
+        { keepSlot: false },
+        async ({ world, system, notes, add }) => {
+          const options = { queue, [kind]: { key: 'page', periodMs: 100 } }
+          await add('a', 'repeats a step', options)
+          await world.until(() => notes.includes('+a'), { withinMs: 60_000, what: 'the first run begins' })
+          await (await add('b', 'sleeps', options)).cancel()
+          const waiting = await add('c', 'sleeps', options)
+          await system.sleep(2_000)
+          assert.equal((await add('d', 'sleeps', options)).key, waiting.key)
+          await waiting.result()
+          assert.equal(notes.join(' '), '+a -a +d -d')
+        },
+      )
 })

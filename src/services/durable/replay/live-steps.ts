@@ -863,6 +863,11 @@ export function dueMsOf({ latest, request }: PendingStep): number {
   return untilMs ?? (request.type === 'step' ? -Infinity : Infinity)
 }
 
+/** Whether the step has failed or postponed itself, and waits for its next attempt. */
+export function isBackingOff({ latest }: PendingStep): boolean {
+  return latest?.kind === 'attempt' && (latest.attempt > 0 || latest.isPostponed === true)
+}
+
 export function hasUndo({ request }: PendingStep): boolean {
   return 'undo' in request && request.undo !== undefined
 }

@@ -58,7 +58,16 @@ import {
 } from './execution-ending.ts'
 import { type CallThread, type DurableFunction, FunctionCall, type Returned } from './function-call.ts'
 import { JournalWriter } from './journal-writer.ts'
-import { dueMsOf, hasUndo, isOnce, isWithheld, type LiveSteps, type Outcome, type PendingStep } from './live-steps.ts'
+import {
+  isBackingOff,
+  dueMsOf,
+  hasUndo,
+  isOnce,
+  isWithheld,
+  type LiveSteps,
+  type Outcome,
+  type PendingStep,
+} from './live-steps.ts'
 import { type OutputContext, OutputWriter, type Position } from './output-writer.ts'
 import { Patches } from './patch-answers.ts'
 import { isCleanup, isShielded, isUncancellable, messagesOf, type PendingSteps } from './pending-steps.ts'
@@ -992,6 +1001,7 @@ export class Replayer {
       wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
       messages: [...new Set(messages)],
       children: [...this.#awaitedChildren(this.#isShielding), ...this.#live.stoppingChildren],
+      ...(this.#live.waiting.values().some(isBackingOff) && { isBackingOff: true }),
     }
   }
 

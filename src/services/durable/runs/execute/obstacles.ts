@@ -136,13 +136,14 @@ async function setAside(record: RunRecord, release: ReleaseFields): Promise<void
   const reason = record.cancelReason
   const { state } = release
   const { endedAs } = record.row
+  const isBackoff = state.kind === 'waiting' && state.isMisfit !== true
   if (endedAs !== undefined && state.kind === 'stopped')
     await endAsBefore(record, endedAs, { entries: [] }, state.message)
   else if (endedAs !== undefined && state.kind === 'waiting' && state.isMisfit === true)
     await endAsBefore(record, endedAs, { entries: [] }, state.trouble)
   else if (reason !== undefined && state.kind === 'stopped')
     await record.settle(outcomeOfCancellation(record.key, reason, `The run could not clean up. ${state.message}`), true)
-  else if (!(await record.write([], release))) {
+  else if (!(await record.write([], isBackoff ? await record.asBackoff(release) : release))) {
     await record.refreshInbox()
     await record.release()
   }

@@ -24,7 +24,7 @@ import type {
   Suspension,
 } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
-import type { PartWrite, RunPart, RunPut, RunWrite } from '../../../../platform/run-store.ts'
+import type { PartWrite, QueueSettings, RunPart, RunPut, RunWrite } from '../../../../platform/run-store.ts'
 import type { Retry } from '../../../../store/retry.ts'
 import { encodeRow } from '../../../../store/row-formats.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
@@ -83,6 +83,7 @@ import {
   type RunRow,
   type StoredEntry,
   type StoredRun,
+  unlessUnreadable,
 } from '../state/rows.ts'
 import { readSeal } from '../state/seals.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
@@ -354,9 +355,20 @@ export class RunRecord {
     const { entries, fields } = afterExecution(this.key, this.#row, end, this.isCancelAsked, this.nowMs)
     const { state } = fields
     if (state.kind === 'ready') return this.write(entries, { ...fields, state: interruptedState(this.#row) })
-    if (end.kind === 'suspended' || !hasEnded(state)) return this.#writeWithUndos(entries, fields, false)
+    if (end.kind === 'suspended' && end.isBackingOff !== true) return this.#writeWithUndos(entries, fields, false)
+    if (end.kind === 'suspended' || !hasEnded(state))
+      return this.asBackoff(fields).then((all) => this.#writeWithUndos(entries, all, false))
     if (state.kind === 'done') return this.#writeEnd(end, fields, isWithoutCode)
     return this.#writeFailure(end, fields, isWithoutCode)
+  }
+
+  /** The fields of a run that waits before it is tried again. Under a limit of 1, a job keeps its place meanwhile. */
+  async asBackoff(fields: ReleaseFields): Promise<ReleaseFields> {
+    const { job, keepsSlot } = this.#row
+    if (job === undefined || keepsSlot === true) return fields
+    const { engine, retry } = this.context
+    const [settings] = (await retry(() => engine.runs.queues([job.queue]).catch(unlessUnreadable))) ?? []
+    return settings !== undefined && isOneAtATime(settings, job.group) ? { ...fields, keepsPlace: true } : fields
   }
 
   /** A child may succeed with open undos until this commit, so the run ends only with its whole inbox read. */
@@ -675,6 +687,11 @@ export class RunRecord {
   #store(value: Uint8Array, holder = holderKeyOf(this.key, this.#row.continuation?.generation)): Promise<StoredValue> {
     return this.context.retry(() => this.context.contents.store(value, holder, this.context.closed))
   }
+}
+
+function isOneAtATime({ limits, groupLimits }: QueueSettings, group: string): boolean {
+  const ofGroup = groupLimits.find((each) => each.group === group)?.concurrency ?? limits.perGroup
+  return limits.concurrency === 1 || (group !== '' && ofGroup === 1)
 }
 
 /** Whether the row may be written only if the owner has read the whole inbox. */

@@ -90,7 +90,7 @@ export { countRuns, failedRuns, failingRuns, type RunCounts, stuckRuns, totalOf 
 export { allOwedUndos } from '../undos/owed-undos.ts'
 export { findRunDeadlocks, type RunCycle, type RunDeadlocks } from './deadlocks.ts'
 export { Pauses }
-export { isDelayed } from './backoffs.ts'
+export { isDelayed, retryingOf } from './backoffs.ts'
 export { wholeValueOf } from './whole-values.ts'
 export { holdupBy } from '../wait/stuck-children.ts'
 export { unpinnableProblemOf } from '../code/pins.ts'

@@ -3,13 +3,14 @@
  *
  *     durable/trigger/"MODULE"/"FUNCTION"/KEY    the latest run of the key; it is removed with that run
  *
- * Each run has its own run key, so a trigger that arrives while a run is executing starts the next run.
+ * Each run has its own run key, so a trigger that arrives while a run is executing starts the next run. That
+ * one names the runs that it `follows`, and does not begin before they have finished (`../execute/predecessors.ts`).
  */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../../../base/option-checks.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
-import type { Entry } from '../../../../platform/engine.ts'
+import type { Engine, Entry } from '../../../../platform/engine.ts'
 import { checkDelay } from '../../../../platform/job-options.ts'
 import { triggerKeyOfText } from '../../../../platform/run-keys.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
@@ -24,7 +25,16 @@ import { delayedState, firstRow, type RunChange, startOf, together, updateOf } f
 import { recallRuns } from '../state/fresh-claims.ts'
 import { isPending } from '../create/key-reuse.ts'
 import type { MessageParts } from '../wait/inbox-messages.ts'
-import { readRun, type RunSpec, scoped, type StoredRun, unlessUnreadable } from '../state/rows.ts'
+import {
+  endOf,
+  readableRunsAt,
+  readRun,
+  type RunRow,
+  type RunSpec,
+  scoped,
+  type StoredRun,
+  unlessUnreadable,
+} from '../state/rows.ts'
 import type { PlannedStart } from '../create/planner.ts'
 import type { RunTemplate, Starts } from '../create/run-creation.ts'
 
@@ -93,11 +103,18 @@ export async function startTriggered(
     const run = pending?.key ?? plan.key
     const input = await contents.store(plan.input, rowNameOf(run))
     const declared = await starts.declared(template, true)
+    const follows = pending === undefined && latest !== undefined ? await runsToFollow(engine, latest) : undefined
     const nowMs = clock.wallMs()
     const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs)
     const change =
       pending === undefined
-        ? startOf(run, firstRow(firstSpec(starts.specOf(declared.template, input, nowMs), trigger, rowKey, dueAtMs)))
+        ? startOf(
+            run,
+            firstRow({
+              ...firstSpec(starts.specOf(declared.template, input, nowMs), trigger, rowKey, dueAtMs),
+              follows,
+            }),
+          )
         : mergeInto(
             pending,
             input,
@@ -111,6 +128,19 @@ export async function startTriggered(
     if ((await guard.transact(together(declared.check, change, own))).succeeded) return run
     starts.declarations.distrust(declared.check.conditions)
   }
+}
+
+/** The latest run may have been cancelled while it waited for earlier ones. */
+async function runsToFollow(engine: Engine, latest: StoredRun): Promise<readonly string[] | undefined> {
+  const { follows } = latest.row
+  const earlier = follows === undefined ? [] : await readableRunsAt(engine, follows)
+  const keys = [...earlier, latest].filter(({ row }) => mayGoOn(row)).map(({ key }) => key)
+  return keys.length > 0 ? keys : undefined
+}
+
+/** Whether the run may still do its work without a retry. One that has stopped for its code continues with other code. */
+export function mayGoOn(row: RunRow): boolean {
+  return row.state.kind === 'stopped' ? row.state.isMisfit === true : endOf(row) === undefined
 }
 
 function dueAtMsOf(

@@ -158,6 +158,8 @@ export interface RunSpec extends Retention {
   readonly throttledMs?: number | undefined
   /** The key of the row that leads later triggers to this run (`../start/triggers.ts`). */
   readonly trigger?: string
+  /** The keys of the earlier runs of that trigger that must finish first. Cleared before the run begins. */
+  readonly follows?: readonly string[] | undefined
   /** For a fork: the source run, and the step before which the copied records end. */
   readonly forkedFrom?: { readonly key: string; readonly step: string; readonly occurrence: number }
   /** The span that started the run. It is the parent of every execution, on whichever member. */
@@ -255,6 +257,8 @@ export interface RunRow extends RunSpec {
   readonly formerJob?: JobPlacement | undefined
   /** The queue had `keepSlot` when the job was last claimed. */
   readonly keepsSlot?: boolean
+  /** The job backs off under a limit of 1, so no later job may pass it. Its next claim clears this. */
+  readonly keepsPlace?: true | undefined
   /** The function is known to await something that is not a step, so its next execution is not parked. */
   readonly staysAwake?: true | undefined
   /** The run has created tokens (`../wait/run-tokens.ts`). */
@@ -506,6 +510,7 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   if (facts.isExempt) row.formerJob = job
   else row.job = job
   if (facts.keepsSlot) row.keepsSlot = true
+  if (facts.isInterrupted && !('isInterrupted' in row.state)) row.keepsPlace = true
   if (tags !== undefined && tags.length > 0) row.tags = tags
   if (row.continuation !== undefined) row.continuation = { ...row.continuation, input: continued }
   if (row.hasSteps === true && hasFailedWithoutStep(row)) row.hasSteps = undefined

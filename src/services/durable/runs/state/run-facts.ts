@@ -26,6 +26,7 @@ const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
   'job',
   'formerJob',
   'keepsSlot',
+  'keepsPlace',
   'tags',
   'input',
   'retentionMs',
@@ -111,7 +112,7 @@ function factsOf(row: RunRow): RunFacts {
     atMs: hasEnded(state) ? state.atMs : startedAtMs,
     dueMs: dueMsOf(row),
     owner: state.kind === 'running' ? state.owner : undefined,
-    isInterrupted: state.kind === 'ready' && row.job !== undefined ? state.isInterrupted : undefined,
+    isInterrupted: row.job !== undefined && hasPlace(row) ? true : undefined,
     keepsSlot: row.keepsSlot === true && mayKeepSlot(row) ? true : undefined,
     lender: flag === undefined && !isFinished(state) ? lenderOf(row) : undefined,
     isExempt: job === row.job ? undefined : true,
@@ -123,6 +124,11 @@ function factsOf(row: RunRow): RunFacts {
     attempt: failures === undefined || failures.count === 0 ? undefined : failures.count + 1,
     failure: failureOf(row),
   }
+}
+
+function hasPlace({ state, keepsPlace }: RunRow): boolean {
+  if (state.kind === 'ready') return state.isInterrupted === true || keepsPlace === true
+  return state.kind === 'waiting' && keepsPlace === true && Number.isFinite(state.wakeAtMs) && state.isMisfit !== true
 }
 
 /** The earlier children of a moved run name its former key as their lender, so it gives up the slot that they need. */
