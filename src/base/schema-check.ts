@@ -47,7 +47,7 @@ function validated(
 }
 
 function accepted(result: StandardSchemaV1.Result<unknown>, refusal: Refusal): unknown {
-  if (result.issues === undefined) return result.value
+  if (!result.issues) return result.value
   const issues = result.issues.slice(0, 5).map((issue) => `${pathOf(issue)}${issue.message}`)
   throw refused(refusal, `it does not match its schema: ${issues.join('; ')}`)
 }

@@ -87,7 +87,7 @@ export class JsonSchemas {
 export function outcomeOf(schema: StandardSchemaV1, value: unknown): { readonly value: unknown } | undefined {
   try {
     const result = schema['~standard'].validate(value)
-    if (!(result instanceof Promise)) return result.issues === undefined ? result : undefined
+    if (!(result instanceof Promise)) return result.issues ? undefined : result
     result.catch(() => undefined)
   } catch {
     // A schema that throws refuses the value.

@@ -51,6 +51,7 @@ export type FromReplayer =
   | { readonly kind: 'parked'; readonly wait: Suspension }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'output'; readonly item: OutputItem }
+  | { readonly kind: 'accepted'; readonly input: Uint8Array }
   | Timing
   /** The answer to `inspect`. */
   | { readonly kind: 'bodies'; readonly bodies: readonly RunningBody[] }

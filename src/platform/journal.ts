@@ -274,7 +274,7 @@ export interface AttemptLimit {
 /** What a thread needs to know of a run. */
 export interface RunHistory {
   readonly key: string
-  /** The encoded list of arguments. */
+  /** The encoded list of arguments. It may have the outputs of the function's schemas (`src/base/accepted-values.ts`). */
   readonly input: Uint8Array
   readonly journal: readonly Entry[]
   /** Oldest first. */
@@ -469,6 +469,8 @@ export interface ExecutionEvents {
   onEntries(entries: readonly Entry[]): void
   /** Store this no later than the entries that follow it. */
   onOutput?(item: OutputItem): void
+  /** The function's schemas have computed their outputs. Store this input before a step or another attempt begins. */
+  onAccepted?(input: Uint8Array): void
   /** An unclaimed run has reached its first step. */
   onClaimNeeded?(): void
   /** A step with `cancellable: false` is pending beside a call, so only the function can tell when to cancel that child. */

@@ -60,7 +60,7 @@ export interface CrashReport {
   readonly interrupted: readonly CrashOutcome[]
 }
 
-interface SharedByRounds {
+interface SharedByRounds extends Required<Pick<Family, 'earlierInputs'>> {
   readonly pinned: ReadonlyMap<string, unknown>
   readonly mocks: Mocks
   readonly startMs: number
@@ -107,10 +107,17 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
   })
   const pinned = new Map<string, unknown>()
   const mocks = new Mocks(options.steps)
+  const earlierInputs = new Map<string, Uint8Array>()
   // So `step.now` gives the same in every round.
   const startMs = now()
   const play = async (crash?: string): Promise<Round> => {
-    const round = await playRound(target, args, options as CrashOptions, { pinned, mocks, startMs }, crash)
+    const round = await playRound(
+      target,
+      args,
+      options as CrashOptions,
+      { pinned, mocks, startMs, earlierInputs },
+      crash,
+    )
     if (isCardumenError(round.outcome.error, 'option-invalid')) throw round.outcome.error
     for (const run of round.run.runs)
       if (run.stepNames.size > 0) for (const text of unrecorded.get(run) ?? []) nondeterminism.add(text)
@@ -149,7 +156,7 @@ async function playRound(
   target: unknown,
   args: readonly unknown[] | undefined,
   options: CrashOptions,
-  { pinned, mocks, startMs }: SharedByRounds,
+  { pinned, mocks, startMs, earlierInputs }: SharedByRounds,
   crash?: string,
 ): Promise<Round> {
   const bodies: Round['bodies'] = new Map()
@@ -165,6 +172,7 @@ async function playRound(
     void bodies.set(id, { key, value, count: (bodies.get(id)?.count ?? 0) + 1 })
   const hooks: Partial<Family> = {
     mocks,
+    earlierInputs,
     time: new TestTime(startMs),
     beforeEnd(run, end) {
       const id = run.label

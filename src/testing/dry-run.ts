@@ -5,7 +5,8 @@ import { messageOf } from '../base/thrown.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import { RunningJob } from '../platform/running-job.ts'
 import { workModuleOf, workTargetOf } from '../platform/work-targets.ts'
-import { refusalOf } from '../services/durable/replay/checked.ts'
+import { argumentsOf } from '../services/durable/replay/checked-arguments.ts'
+import { schemaOf } from '../services/durable/replay/function-flags.ts'
 import { type Incompatibility, rehearse, type Stage } from '../services/durable/replay/rehearsal.ts'
 import { Replayer } from '../services/durable/replay/replayer.ts'
 import type { KnownClasses } from '../services/durable/replay/error-lineage.ts'
@@ -73,8 +74,13 @@ export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Incompat
   }
   const middleware = (workTargetOf(target)?.work?.() as Work | undefined)?.[workKey].middleware
   const hasSteps = run.journal.some((entry) => 'type' in entry)
-  const refusal = run.input.length === 0 ? undefined : refusalOf(target, run.input, run.functionName)
-  if (refusal !== undefined) return { verdict: hasSteps ? 'stops' : 'fails', problem: refusal.message }
+  const schemas = schemaOf(target)
+  try {
+    if (schemas !== undefined && run.input.length > 0)
+      await argumentsOf(schemas, run, run.functionName, () => undefined)
+  } catch (error) {
+    return { verdict: hasSteps ? 'stops' : 'fails', problem: messageOf(error) }
+  }
   // A run without a key only asks whether the function exists.
   if (!hasSteps && (run.key === '' || !lacksValue(run, middleware))) return undefined
   const { clock } = new TestTime(Date.now())

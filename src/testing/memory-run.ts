@@ -62,6 +62,8 @@ export interface Family {
   readonly system: System
   readonly runs: Map<string, MemoryRun>
   readonly mocks: Mocks
+  /** By label, the inputs that runs have had in earlier rounds of a test, with the defaults that their schemas generated. */
+  readonly earlierInputs?: Map<string, Uint8Array>
   /** Called whenever a body or a function begins. */
   onCodeBegun?: (() => void) | undefined
   /** In a rehearsal, every step, wait and child becomes a step with this body. */
@@ -292,6 +294,8 @@ export class MemoryRun {
     const reason = this.#cancelReason
     if (reason !== undefined && (this.#isUntouched || this.stopReason !== undefined))
       return this.#end(outcomeOfCancellation(this.key, reason))
+    const earlier = this.#family.earlierInputs?.get(this.label)
+    this.#keepInput(earlier !== undefined && areSameArguments(earlier, this.call.input) ? earlier : this.call.input)
     const history = {
       key: this.key,
       input: this.call.input,
@@ -303,7 +307,7 @@ export class MemoryRun {
       carried: this.carried,
       cancel: reason,
       isAwaited: this.#parent !== undefined,
-      isHandler: this.call.input === this.#start.input ? this.#start.isHandler : undefined,
+      isHandler: this.#generation === 0 ? this.#start.isHandler : undefined,
       valueBytesMax: contentBytesMax,
       generation: this.#generation,
       ...this.#facts,
@@ -336,6 +340,7 @@ export class MemoryRun {
       },
       send: (message) => {
         if (message.kind === 'attempting') this.#attemptEndMs = this.#family.time.nowMs + message.limit.timeoutMs
+        if (message.kind === 'accepted') this.#keepInput(message.input)
         if (message.kind === 'output') this.#onOutput(message.item)
         if (message.kind === 'entries' && this.#record(message.entries)) this.#replayer?.onMessage({ kind: 'recorded' })
       },
@@ -349,6 +354,11 @@ export class MemoryRun {
     const { target } = this.call
     const mock: Target = (...args) => code.resultOf(target(...args))
     currentJob.run(job, () => withSystem(this.#family.system, () => replayer.start(this.#start.isMock ? mock : target)))
+  }
+
+  #keepInput(input: Uint8Array): void {
+    this.call = { ...this.call, input }
+    this.#family.earlierInputs?.set(this.label, input)
   }
 
   #executionOf(history: RunHistory, thread: ReplayThread, job: RunningJob): Executing {

@@ -1,4 +1,7 @@
 /** Runs one durable function and its children under a test, on a simulated clock. */
+import { attempt } from '../base/thrown.ts'
+import { acceptedInput } from '../services/durable/replay/checked-arguments.ts'
+import { schemaOf } from '../services/durable/replay/function-flags.ts'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkNumber, checkOptionNames } from '../base/option-checks.ts'
@@ -107,6 +110,15 @@ export function testRun<Args extends readonly unknown[], Result>(
   return new FamilyRun(target, args, options) as TestRun<Awaited<Result>>
 }
 
+/** The input that a real start would store, or undefined if it would refuse it. An asynchronous schema is left to the run. */
+function inputOfStart(target: unknown, given: Uint8Array): Uint8Array | undefined {
+  const schemas = schemaOf(target)
+  const accepted = schemas === undefined ? given : attempt(() => acceptedInput(schemas, given, 'the function'))
+  if (!(accepted instanceof Promise)) return accepted
+  accepted.catch(() => undefined)
+  return given
+}
+
 export class FamilyRun implements TestRun {
   readonly root: MemoryRun
   readonly #family: Family
@@ -125,9 +137,14 @@ export class FamilyRun implements TestRun {
     if (!Array.isArray(args)) throw invalidOption('The second argument', args, "a list of the function's arguments")
     const work = workTargetOf(target)?.work?.() as Work | undefined
     const { steps, system = noSystem, carried = work?.[workKey].middleware?.carry?.() } = options
-    const input = encodeAs('args', args)
+    const given = encodeAs('args', args)
+    const accepted = inputOfStart(target, given)
+    const input = accepted ?? given
     const call = { input, takesKey: options.key === undefined }
-    const resolved = resolveRun({ ...options, carried }, workTargetOf(target)?.defaults?.run, call, invalidOption)
+    // The run of refused arguments fails with that refusal, and not because its key cannot be taken from them.
+    const declared = workTargetOf(target)?.defaults?.run
+    const defaults = accepted === undefined ? declared && { ...declared, fromArguments: undefined } : declared
+    const resolved = resolveRun({ ...options, carried }, defaults, call, invalidOption)
     const { settings, retention, deadlineMs } = resolved
     const { key = resolved.key ?? 'test' } = options
     this.#startedAtMs = hooks.time?.nowMs ?? now()

@@ -1,4 +1,4 @@
-/** The rule: arguments are stored as given, and checked by a caller that imports the work and by the worker before each execution. */
+/** The rule: arguments are stored as given, with the outputs of their schemas. A caller that imports the work computes those, or else the worker. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
@@ -6,6 +6,7 @@ import {
   checked,
   declaresCleanups,
   declaresSteps,
+  defineTopic,
   defineWork,
   pinned,
   step,
@@ -107,7 +108,7 @@ describe('a checked function', () => {
     assert.notEqual(digestOf(sum), digestOf(checked([z.coerce.number()], () => 1)))
   })
 
-  it('refuses what is not a list of schemas with a function, and an asynchronous schema', () => {
+  it('refuses what is not a list of schemas with a function', () => {
     const body = (): void => undefined
     for (const [schemas, given] of [
       [Order, body],
@@ -118,17 +119,39 @@ describe('a checked function', () => {
       [[Order], checked([], body)],
     ])
       assert.throws(() => checked(schemas as never, given as never), { code: 'option-invalid' })
-    for (const schema of [z.string().refine(() => Promise.resolve(true)), z.string().transform(JSON.parse as never)])
-      assert.throws(() => checked([schema], body)('a'), { ...refused, message: /has thrown or is asynchronous/ })
   })
 
-  it('refuses a schedule whose time would take the place of an optional argument, and says so', () =>
+  it('returns a promise from a direct call if a schema is asynchronous', async () => {
+    const known = checked([z.string().refine(async (name) => await Promise.resolve(name === 'ana'))], (name) => name)
+    assert.equal(await Promise.resolve(known('ana')), 'ana')
+    await assert.rejects(Promise.resolve(known('bo')), refused)
+  })
+
+  it('takes any falsy issues for success', () => {
+    const validate = (text: unknown) => ({ value: String(text).trim(), issues: null })
+    assert.equal(
+      checked([{ '~standard': { version: 1, vendor: 'own', validate } } as unknown as z.ZodString], String)(' a '),
+      'a',
+    )
+  })
+
+  it('gives an argument that a schedule leaves out its default, and the time to a schema that asks for it', () =>
     simulated(async (system) => {
-      const { list } = system.open(defineWork('reports', { list: checked([z.number().default(10)], (count) => count) }))
-      await assert.rejects(system.schedule('/nightly', '0 3 * * *', list as never), {
-        ...refused,
-        message: /^The argument of list, whose schedule appends { plannedAtMs }, was refused/,
+      const Options = z.object({ days: z.number().optional() }).default({ days: 30 })
+      const Time = z.object({ plannedAtMs: z.number() })
+      const work = defineWork('reports', {
+        count: checked([z.number().default(10)], (...args: unknown[]) => args),
+        purge: checked([Options], (...args: unknown[]) => args),
+        timed: checked([Time.optional()], (...args: unknown[]) => args),
       })
+      await system.serve(work)
+      for (const client of [system.open(work), system.open(defineWork<typeof work>('reports'))])
+        for (const [name, defaults] of Object.entries({ count: [10], purge: [{ days: 30 }], timed: [] })) {
+          const schedule = await system.schedule(`/${name}`, '0 3 * * *', Reflect.get(client, name) as never)
+          const args = (await (await schedule.runNow()).result()) as unknown[]
+          assert.deepEqual(args.slice(0, -1), defaults)
+          assert.ok(Time.safeParse(args.at(-1)).success)
+        }
     }))
 
   it('is refused again by a retry, until the schema accepts it', () =>
@@ -179,12 +202,141 @@ describe('a checked function', () => {
 
   it('is refused in a test as in production', () =>
     assert.rejects(testRun(newShop('shop').order, [{ id: 'x' }]).result(), refused))
+})
 
-  it('fails a check of crashes if a default differs in each replay', async () => {
-    const stamp = checked([z.date().default(() => new Date())], async (at) => {
+describe('the output of a schema', () => {
+  /** Each call stands for another process with the same code. `world` holds what the schema reads besides its input. */
+  const ticketOf = (world: { isOpen: boolean; count: number }, isAsync = false) =>
+    z
+      .object({ text: z.string().transform((text) => `<${text}>`), id: z.number().default(() => ++world.count) })
+      .refine(() => (isAsync ? Promise.resolve(world.isOpen) : world.isOpen))
+
+  it('is the same in every attempt and replay, although the schema would now refuse the argument', () =>
+    fc.assert(
+      fc.property(
+        fc.constantFrom(...Object.keys(routes), 'name', 'child'),
+        fc.constantFrom(1, 100_000),
+        fc.boolean(),
+        fc.boolean(),
+        (route, length, isAsync, hasSteps) =>
+          simulated(async (system) => {
+            const world = { isOpen: true, count: 0 }
+            const seen: unknown[] = []
+            const shopOf = (): Shop => {
+              const order = checked([ticketOf(world, isAsync)], async (ticket) => {
+                seen.push(ticket)
+                world.isOpen = false
+                if (hasSteps) await step.sleep('pause', 600_000)
+                if (step.run.attempt < 3) throw new Error('busy')
+                return ticket.text
+              })
+              const viaChild = (each: never): Promise<unknown> => step.call('child', order, each)
+              return defineWork(
+                'shop',
+                { order, viaChild },
+                { defaults: { functions: { order: { attempts: 3 } } } },
+              ) as never
+            }
+            await system.serve(shopOf())
+            const ticket = { text: 'x'.repeat(route === 'schedule' ? 1 : length) }
+            const byName = system.open(defineWork<Shop>('shop'))
+            const all: typeof routes = {
+              ...routes,
+              name: () => byName.order(ticket),
+              child: () => byName.viaChild(ticket),
+            }
+            assert.equal(await all[route]?.(system, shopOf(), ticket), `<${ticket.text}>`)
+            assert.ok(seen.length >= 3)
+            for (const each of seen) assert.deepEqual(each, seen[0])
+          }),
+      ),
+      { numRuns: 24 },
+    ))
+
+  it('is computed at the start, and a repeated start with the key finds that run', () =>
+    simulated(async (system) => {
+      for (const text of ['small', 'x'.repeat(100_000)]) {
+        const world = { isOpen: true, count: 0 }
+        const workOf = () => defineWork(`desk${text.length}`, { open: checked([ticketOf(world)], ({ id }) => id) })
+        const { open } = system.open(workOf())
+        const run = await open.with({ key: `k${text.length}` }).start({ text })
+        const latestId = world.count
+        assert.equal((await open.with({ key: run.key }).start({ text })).isNew, false)
+        await assert.rejects(open.with({ key: run.key }).start({ text: `${text}!` }), { code: 'run-exists' })
+        world.isOpen = false
+        await system.serve(workOf())
+        assert.ok((await run.result()) <= latestId)
+      }
+    }))
+
+  it('has the new defaults of a later schema, and keeps those that a run has used', () =>
+    simulated(async (system) => {
+      const workOf = (schema: z.ZodType) =>
+        defineWork('shop', { order: checked([schema], async (order) => (await step.receive('go', z.null())) ?? order) })
+      const before = workOf(z.object({ days: z.number().default(30) }))
+      const first = await system.serve(before)
+      const begun = await system.open(before).order.start({})
+      await system.sleep(60_000)
+      await first.close()
+      const queued = await system.open(before).order.start({})
+      await system.serve(workOf(z.object({ days: z.number().default(60), currency: z.string().default('EUR') })))
+      for (const run of [begun, queued]) await run.send('go', null)
+      assert.deepEqual(await begun.result(), { days: 30, currency: 'EUR' })
+      assert.deepEqual(await queued.result(), { days: 60, currency: 'EUR' })
+    }))
+
+  it('is refused if it cannot be stored', () =>
+    simulated(async (system) => {
+      const Lazy = z.number().transform((count) => () => count)
+      const work = defineWork('sums', { get: checked([Lazy], (read) => read()) })
+      const refusal = { ...refused, message: /the output of its schema cannot be stored/ }
+      await system.serve(work)
+      await assert.rejects(system.open(work).get.start(1), refusal)
+      await assert.rejects(system.open(defineWork<typeof work>('sums')).get(1), refusal)
+      await assert.rejects(system.publish(defineTopic('sums', Lazy), 1), refusal)
+    }))
+
+  it('keeps the order of starts whose schema answers out of order', () =>
+    simulated(async (system) => {
+      const order: number[] = []
+      const Slow = z.number().refine((delayMs) => system.sleep(delayMs).then(() => true))
+      const work = defineWork('line', { add: checked([Slow], (delayMs) => void order.push(delayMs)) })
+      const add = system.open(work).add.with({ queue: system.queue('/line', { concurrency: 1 }) })
+      const runs = await Promise.all([300, 200, 100].map((delayMs) => add.start(delayMs)))
+      await system.serve(work, { queues: ['/line'] })
+      for (const run of runs) await run.result()
+      assert.deepEqual(order, [300, 200, 100])
+    }))
+
+  for (const isAsync of [false, true])
+    it(`of a message is the same in each delivery, with ${isAsync ? 'an asynchronous' : 'a synchronous'} schema`, () =>
+      simulated(async (system) => {
+        const world = { isOpen: true, count: 0 }
+        const firstOf = async (schema: z.ZodType, as: string): Promise<unknown> => {
+          for await (const message of system.subscribe(defineTopic('tickets', schema), { as })) return message
+          return undefined
+        }
+        await system.publish(defineTopic('tickets', ticketOf(world, isAsync)), { text: 'a' })
+        world.isOpen = false
+        const first = (await firstOf(ticketOf(world, isAsync), 'one')) as { text: string; id: number }
+        assert.equal(first.text, '<a>')
+        assert.deepEqual(await firstOf(ticketOf(world, isAsync), 'one'), first)
+        const Own = z.object({ text: z.string().transform((text) => text.length), id: z.number().default(() => 0) })
+        assert.deepEqual(await firstOf(Own, 'other'), { text: 1, id: first.id })
+      }))
+
+  it('passes a check of crashes with a generated default', async () => {
+    const stamp = checked([z.string().default(() => crypto.randomUUID())], async (id) => {
+      const saved = await step('save', () => id)
       await step.sleep('pause', 60_000)
-      return await step('save', () => at.getTime())
+      assert.equal(saved, id)
     })
-    await assert.rejects(checkCrashes(stamp, []), /new Date\(\)/)
+    await checkCrashes(stamp, [])
+  })
+
+  it('is refused in a test before a key is taken from the arguments', async () => {
+    const ship = checked([z.object({ id: z.string() })], ({ id }) => id)
+    const defaults = { functions: { ship: { fromArguments: { key: 'ship-{0.id}' } } } } as const
+    await assert.rejects(testRun(defineWork('shop', { ship }, { defaults }).ship, [{} as never]).result(), refused)
   })
 })

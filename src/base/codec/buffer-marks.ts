@@ -9,6 +9,7 @@
  *   head. So large neighbours with no such head between them share a class, which is Buffer if any of them is one.
  * - Large bytes that are the whole value are a Buffer if they have the tagged form.
  */
+import { withoutAnnotation } from './annotations.ts'
 
 /** Absent in a browser, where all bytes are plain. */
 declare const Buffer:
@@ -97,9 +98,10 @@ function isRegisteredInstance(bytes: Uint8Array, at: number): boolean {
 
 /**
  * The encoding of the same value with a Uint8Array for each Buffer, which is what older rows have for both. Compare
- * and hash this. It is `bytes` itself if there is no mark.
+ * and hash this. It has no annotation either, and is `encoded` itself if that has neither.
  */
-export function unmarked(bytes: Uint8Array): Uint8Array {
+export function unmarked(encoded: Uint8Array): Uint8Array {
+  const bytes = withoutAnnotation(encoded)
   if (bytes[0] === taggedForm && bytes[1] === wideBytes) return bytes.subarray(1)
   let copy: Uint8Array | undefined
   let [from, to] = [0, 0]

@@ -8,9 +8,10 @@
  * used: their registry is global, so ours would change how a user's program reads its own data.
  * Encoding refuses values that cannot be sent and names their path. Decoding is strict and uses our own reader
  * (`msgpack-reader.ts`), so a peer cannot produce any type that is not listed here. `-0` arrives as 0.
- * Both forms tell a Buffer from other bytes: see `buffer-marks.ts`.
+ * Both forms tell a Buffer from other bytes: see `buffer-marks.ts`. Either may follow a note: see `annotations.ts`.
  */
 import { Packr } from '#msgpackr'
+import { withoutAnnotation } from './annotations.ts'
 import { asBuffer, buffersIn, largeSizeMin, markBuffers, markBytesMax, nextToken, taggedForm } from './buffer-marks.ts'
 import { plainView } from '../bytes.ts'
 import { CardumenError, isCardumenError } from '../cardumen-error.ts'
@@ -77,7 +78,7 @@ export function decodeCopy(bytes: Uint8Array): unknown {
 }
 
 function read(bytes: Uint8Array, copiesBytes: boolean): unknown {
-  const source = bytes.constructor === Uint8Array ? bytes : plainView(bytes)
+  const source = withoutAnnotation(bytes.constructor === Uint8Array ? bytes : plainView(bytes))
   try {
     if (source[0] !== taggedForm) return readMessagePack(source, 0, depthMax, copiesBytes)
     const form = readMessagePack(source, 1, taggedDepthMax, copiesBytes)

@@ -216,6 +216,8 @@ export class JobExecution implements Execution, PoolRun {
         return this.#events.onEntries(message.entries)
       case 'output':
         return this.#events.onOutput?.(message.item)
+      case 'accepted':
+        return this.#events.onAccepted?.(message.input)
       case 'once':
         return this.#job.onOnceStep?.()
       case 'trouble':

@@ -5,7 +5,7 @@
  * only the member that loads the module knows what it exports. The exception is `then`, which is undefined, so that the
  * object can be returned from an async function.
  */
-import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { KnownSchema } from '../../../base/accepted-values.ts'
 import { type GeneratorCall, type IfGenerator, type ItemOf, iterable } from '../../../base/generator-call.ts'
 import { functionsByName, unlessPrinted } from '../../../base/logged.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -118,5 +118,5 @@ export interface RemoteTarget {
   readonly defaults?: Defaults | undefined
   readonly middleware?: { carry?(): unknown } | undefined
   /** Of the list of arguments, if the function is `checked`. */
-  readonly schema?: StandardSchemaV1 | undefined
+  readonly schema?: KnownSchema | undefined
 }

@@ -4,14 +4,14 @@
  * A fast loop takes many messages with one commit, a slow one takes one at a time. When a batch takes longer than
  * expected, the consumer stores its acknowledgements and gives back what it has not begun.
  */
+import { outputOf as outputOfSchema } from '../../../base/accepted-values.ts'
 import { reportAs } from '../../../base/background-errors.ts'
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
-import { decode } from '../../../base/codec/codec.ts'
-import { checked, type Refusal } from '../../../base/schema-check.ts'
+import type { Refusal } from '../../../base/schema-check.ts'
 import { forwardAbort, type Signal, signalSource } from '../../../base/signal.ts'
 import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
-import { attempt, messageOf } from '../../../base/thrown.ts'
+import { messageOf } from '../../../base/thrown.ts'
 import { Wakeup } from '../../../base/wakeup.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, timerMsMax } from '../../../kernel/sleep.ts'
@@ -22,6 +22,7 @@ import type { Assignment, Report } from './cursor.ts'
 import type { Batch, Feed } from './feed.ts'
 import type { SubscribeOptions, Topic } from './interface.ts'
 import { drawToken } from './topic-log.ts'
+import { knownSchemaOf } from './publishing.ts'
 
 const subscriptionGone: readonly ErrorCode[] = ['subscription-unknown', 'object-unknown']
 /** How long a loop that ends, or a system that closes, waits for the engine to store what is left. */
@@ -196,15 +197,24 @@ export class Consumer {
 
 /** @throws CardumenError `output-refused`, `state-damaged`. */
 export function outputOf<Output>(
-  { name, schema }: Topic<unknown, Output>,
+  topic: Topic<unknown, Output>,
   number: number,
   bytes: Uint8Array | null,
 ): Output | Promise<Output> {
-  // The value may have views of these bytes, which other readers get too.
-  const decoded = bytes && attempt(() => [decode(bytes.slice())])
-  if (!decoded) throw new CardumenError('state-damaged', `Message ${number} of ${name} is damaged or missing.`)
+  const { name } = topic
   const refusal: Refusal = { code: 'output-refused', executed: 'no', subject: `subscribe(${name}), message ${number},` }
-  return checked(schema, decoded[0], refusal, (output) => output as Output)
+  const output = bytes && unlessDamaged(() => outputOfSchema(knownSchemaOf(topic), bytes, 'repeat', refusal))
+  if (!output) throw new CardumenError('state-damaged', `Message ${number} of ${name} is damaged or missing.`)
+  return output instanceof Promise ? output.then(({ value }) => value as Output) : (output.value as Output)
+}
+
+function unlessDamaged<Value>(read: () => Value): Value | undefined {
+  try {
+    return read()
+  } catch (error) {
+    if (isCardumenError(error, 'frame-refused')) return undefined
+    throw error
+  }
 }
 
 /** Repeats the work while the engine is away. Resolves to undefined as soon as the signal aborts. */

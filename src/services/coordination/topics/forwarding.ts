@@ -6,7 +6,7 @@ import type { Member } from '../../../kernel/member.ts'
 import { bytes, checked, listOf, objectOf, optional, text, truth, wholeNumber } from '../../../kernel/schemas.ts'
 import { type Client, defineService } from '../../../kernel/service.ts'
 import type { Served } from '../../../kernel/serving.ts'
-import { type Batch, batchMessages, keyCharactersMax, messageBytesMax } from './publishing.ts'
+import { type Batch, batchMessages, keyCharactersMax, storedBytesMax } from './publishing.ts'
 import type { Combiner } from './rows.ts'
 
 const clientsMax = 1_024
@@ -25,7 +25,7 @@ const CombinerService = defineService('topic-combiner', {
         retentionMs: optional(
           checked('a duration', (value): value is number => typeof value === 'number' && value >= 0),
         ),
-        messages: listOf(objectOf({ key: name, id: optional(name), value: bytes(messageBytesMax) }), batchMessages),
+        messages: listOf(objectOf({ key: name, id: optional(name), value: bytes(storedBytesMax) }), batchMessages),
       }),
     }),
     output: truth(),

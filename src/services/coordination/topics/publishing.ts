@@ -1,14 +1,16 @@
 /** What members and thin clients share of `publish`: its checks and bounds, and the form of a message that is staged. */
+import { accepted, type KnownSchema, knownSchema } from '../../../base/accepted-values.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { checkOptionNames, checkWait } from '../../../base/option-checks.ts'
-import { checked } from '../../../base/schema-check.ts'
 import { checkText } from '../../../store/engine-request.ts'
 import type { StagedWrite } from '../../../store/staged-rows.ts'
 import type { PublishOptions, Topic } from './interface.ts'
 import type { TopicLocation } from './rows.ts'
 
-export const messageBytesMax = 262_144
+const messageBytesMax = 262_144
+/** A message is stored with the output of its schema, if that differs. */
+export const storedBytesMax = 3 * messageBytesMax
 export const keyCharactersMax = 512
 /** A batch ends with the message that reaches one of these bounds. Each id is an operation of the transaction. */
 export const batchBytes = 131_072
@@ -31,8 +33,8 @@ export interface Batch {
 
 export interface Outgoing extends NewMessage {
   readonly retentionMs: number | undefined
-  /** An asynchronous schema's check. The message keeps its position meanwhile. */
-  readonly checking: Promise<unknown> | undefined
+  /** An asynchronous schema's check, which gives the `value` to store. The message keeps its position meanwhile. */
+  readonly checking: Promise<Uint8Array> | undefined
 }
 
 export interface StagedPublish extends StagedWrite, Pick<Outgoing, 'key' | 'id' | 'retentionMs'> {
@@ -58,15 +60,33 @@ export function outgoingOf(topic: Topic, message: unknown, options: PublishOptio
   if (key !== undefined) checkText('The key of a message', key, keyCharactersMax)
   if (id !== undefined) checkText('The id of a message', id, keyCharactersMax)
   const subject = `publish(${topic.name})`
-  const value = encode(message)
-  if (value.length > messageBytesMax)
-    throw new CardumenError(
-      'too-large',
-      `${subject}: the message has ${value.length} bytes; the limit is ${messageBytesMax}.`,
-      { hint: 'Store the data elsewhere, and publish a reference to it.' },
-    )
-  const checking = checked(topic.schema, message, { code: 'input-refused', executed: 'no', subject }, () => undefined)
-  return { key: key ?? '', id, value, retentionMs: topic.retentionMs, checking }
+  const given = withinLimit(encode(message), messageBytesMax, `${subject}: the message`)
+  const limited = (value: Uint8Array): Uint8Array =>
+    withinLimit(value, storedBytesMax, `${subject}: the message with the output of its schema`)
+  const value = accepted(knownSchemaOf(topic), given, { code: 'input-refused', executed: 'no', subject })
+  const checking = value instanceof Promise ? value.then(limited) : undefined
+  return {
+    key: key ?? '',
+    id,
+    value: value instanceof Promise ? given : limited(value),
+    retentionMs: topic.retentionMs,
+    checking,
+  }
+}
+
+function withinLimit(value: Uint8Array, bytesMax: number, subject: string): Uint8Array {
+  if (value.length <= bytesMax) return value
+  throw new CardumenError('too-large', `${subject} has ${value.length} bytes; the limit is ${bytesMax}.`, {
+    hint: 'Store the data elsewhere, and publish a reference to it.',
+  })
+}
+
+const knownSchemas = new WeakMap<Topic['schema'], KnownSchema>()
+
+export function knownSchemaOf({ schema }: Pick<Topic, 'schema'>): KnownSchema {
+  const known = knownSchemas.get(schema) ?? knownSchema(schema)
+  knownSchemas.set(schema, known)
+  return known
 }
 
 /** Returns a function for `StagedWrites.stage`. */
@@ -77,13 +97,10 @@ export function stagedPublishOf(
   // The check may fail before it is awaited.
   checking?.catch(() => undefined)
   return async () => {
-    await checking
+    const bytes = (await checking) ?? value
     const found = await find()
     const topic = typeof found === 'string' ? found : { id: found.id, path: found.path, object: found.object }
     const path = typeof topic === 'string' ? topic : topic.path
-    return [
-      `topic ${path}`,
-      { kind: 'publish', subject: `publish to ${path}`, bytes: value, topic, key, id, retentionMs },
-    ]
+    return [`topic ${path}`, { kind: 'publish', subject: `publish to ${path}`, bytes, topic, key, id, retentionMs }]
   }
 }

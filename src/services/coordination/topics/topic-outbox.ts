@@ -11,7 +11,7 @@ const timeoutMsDefault = 30_000
 const retryDelayMs = 100
 
 interface Waiting {
-  readonly message: Outgoing
+  message: Outgoing
   readonly stored: PromiseWithResolvers<void>
   /** Resolves when the check is over, or the caller has given up. */
   readonly checked: Promise<unknown> | undefined
@@ -51,10 +51,13 @@ export class Outbox {
   ): Promise<void> {
     const stored = Promise.withResolvers<void>()
     const settles = settlesWithin(this.#member.clock, timeoutMs, stored.promise, signal)
-    const checking = message.checking?.catch((error: unknown) => {
-      waiting.isOver = true
-      stored.reject(error)
-    })
+    const checking = message.checking?.then(
+      (value) => (waiting.message = { ...message, value }),
+      (error: unknown) => {
+        waiting.isOver = true
+        stored.reject(error)
+      },
+    )
     const checked = checking && Promise.race([checking, settles])
     const waiting: Waiting = { message, stored, checked, isOver: false, mayBeStored: false }
     this.#waiting.add(waiting)
@@ -77,8 +80,7 @@ export class Outbox {
       await new Promise<void>((resolve) => {
         this.#member.clock.soon(resolve)
       })
-      const batch = this.#takeBatch()
-      for (const { checked } of batch) if (checked !== undefined) await checked
+      const batch = await this.#takeBatch()
       try {
         await this.#store(batch)
         for (const { stored } of batch) stored.resolve()
@@ -91,13 +93,14 @@ export class Outbox {
     this.#flushing = undefined
   }
 
-  #takeBatch(): Waiting[] {
+  async #takeBatch(): Promise<Waiting[]> {
     const batch: Waiting[] = []
     let sizeBytes = 0
     let ids = 0
     for (const waiting of this.#waiting) {
       this.#waiting.delete(waiting)
       batch.push(waiting)
+      if (waiting.checked !== undefined) await waiting.checked
       sizeBytes += sizeBytesOf(waiting.message)
       if (waiting.message.id !== undefined) ids++
       if (batch.length === batchMessages || sizeBytes >= batchBytes || ids === batchIds) break

@@ -1,14 +1,14 @@
 /**
  * `checked`: a function with a schema for each argument.
  *
- * Arguments are stored as given. The function checks them itself at each call, so that no route to it misses the check, and
- * a replay gets the same outputs of the schemas. A caller that has the function checks them too, before it stores anything.
+ * A run calls it with the outputs that were stored with its arguments (`checked-arguments.ts`). In any other call, it checks
+ * its arguments itself.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { CardumenError, type Executed, invalidOption } from '../../../base/cardumen-error.ts'
-import { decodeCopy } from '../../../base/codec/codec.ts'
+import { knownSchema } from '../../../base/accepted-values.ts'
+import { invalidOption } from '../../../base/cardumen-error.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
-import { checked as checkedValue } from '../../../base/schema-check.ts'
+import { checked as checkedValue, type Refusal } from '../../../base/schema-check.ts'
 import { fieldOf } from '../../../base/thrown.ts'
 import { copyMarks, schemaOf, setSchema } from './function-flags.ts'
 
@@ -42,7 +42,8 @@ export type CheckedArguments<List extends readonly StandardSchemaV1[], Params ex
 
 /**
  * Returns a function that checks its arguments with these Standard Schemas, and calls `body` with their outputs. Further
- * arguments pass unchecked. The schemas must be synchronous.
+ * arguments pass unchecked. The outputs are stored with the run, so every execution gets the same. With an asynchronous
+ * schema, a direct call returns a promise.
  *
  * A start with other arguments throws `input-refused` if the caller has imported the work. Otherwise the run fails with that
  * code, and has no further attempt.
@@ -62,71 +63,85 @@ export function checked<
   if (schemaOf(body) !== undefined)
     throw invalidOption('The second argument of checked', 'already checked', 'a function without schemas')
   const schema = schemaOfList([...schemas])
+  const refusal: Refusal = { code: 'input-refused', executed: 'no', subject: body.name || 'the function' }
+  let hasOutputs = false
   function call(this: unknown, ...args: unknown[]): unknown {
-    return Reflect.apply(body, this, checkedArguments(schema, args, body.name || 'the function'))
+    const needed = hasOutputs ? undefined : schema
+    hasOutputs = false
+    return checkedValue(needed, args, refusal, (outputs): unknown => Reflect.apply(body, this, outputs as unknown[]))
+  }
+  function withOutputs(callWrapper: () => unknown): unknown {
+    hasOutputs = true
+    try {
+      return callWrapper()
+    } finally {
+      hasOutputs = false
+    }
   }
   async function callAsync(this: unknown, ...args: unknown[]): Promise<unknown> {
     return await call.apply(this, args)
   }
   const wrapper = Reflect.get(body, Symbol.toStringTag) === 'AsyncFunction' ? callAsync : call
   copyMarks(body, wrapper)
-  setSchema(wrapper, schema)
+  setSchema(wrapper, { ...knownSchema(schema, [...schemas], String(body)), withOutputs })
   // The version of a work is a hash of the text of its functions.
   Object.defineProperties(wrapper, { name: { value: body.name }, toString: { value: () => String(body) } })
   return wrapper as never
-}
-
-/** @throws CardumenError `input-refused`. */
-export function checkedArguments(
-  schema: StandardSchemaV1,
-  args: readonly unknown[],
-  subject: string,
-  executed: Executed = 'no',
-): unknown[] {
-  return checkedValue(schema, args, { code: 'input-refused', executed, subject }, (value) => value) as unknown[]
-}
-
-/** Undefined if the function has no schemas, or they accept these stored arguments. */
-export function refusalOf(
-  target: unknown,
-  input: Uint8Array,
-  subject: string,
-  executed?: Executed,
-): CardumenError | undefined {
-  const schema = schemaOf(target)
-  try {
-    if (schema !== undefined) checkedArguments(schema, decodeCopy(input) as unknown[], subject, executed)
-    return undefined
-  } catch (error) {
-    if (error instanceof CardumenError) return error
-    throw error
-  }
 }
 
 function isSchema(value: unknown): boolean {
   return typeof fieldOf(fieldOf(Object(value) as object, '~standard') ?? {}, 'validate') === 'function'
 }
 
+type Result = StandardSchemaV1.Result<unknown>
+
 /** The path of an issue begins with the index of its argument, as in `fromArguments`. */
 function schemaOfList(schemas: readonly StandardSchemaV1[]): StandardSchemaV1 {
-  const validate = (given: unknown): StandardSchemaV1.Result<unknown> => {
-    const value = [...(given as unknown[])]
-    const issues: StandardSchemaV1.Issue[] = []
-    for (const [index, schema] of schemas.entries()) {
-      const result = resultOf(schema, value[index])
-      if (result.issues === undefined) value[index] = result.value
-      for (const { message, path = [] } of result.issues ?? [])
-        issues.push({ message: message.slice(0, issueLengthMax), path: [index, ...path] })
-    }
-    return issues.length === 0 ? { value } : { issues }
+  const check = (args: readonly unknown[]): Result | Promise<Result> => {
+    const results = schemas.map((schema, index) => schema['~standard'].validate(args[index]))
+    return results.some((result) => result instanceof Promise)
+      ? Promise.all(results.map(async (result) => await result)).then((all) => resultOfList(args, all))
+      : resultOfList(args, results as Result[])
+  }
+  /** The time that a schedule appends must not take the place of an argument that was left out for its default. */
+  const checkScheduled = (args: readonly unknown[], asGiven: Result): Result | Promise<Result> => {
+    const place = args.length - 1
+    if (!asGiven.issues && !lacksTime((asGiven.value as unknown[])[place])) return asGiven
+    const moved = [...schemas.map((_, index) => (index < place ? args[index] : undefined)), args[place]]
+    return after(check(moved), (result) => (result.issues ? asGiven : result))
+  }
+  const validate = (given: unknown): Result | Promise<Result> => {
+    const args = given as unknown[]
+    const isTimeChecked = args.length <= schemas.length && isPlannedTime(args.at(-1))
+    return isTimeChecked ? after(check(args), (asGiven) => checkScheduled(args, asGiven)) : check(args)
   }
   return { '~standard': { version: 1, vendor: 'cardumen', validate } }
 }
 
-function resultOf(schema: StandardSchemaV1, value: unknown): StandardSchemaV1.Result<unknown> {
-  const result = schema['~standard'].validate(value)
-  if (!(result instanceof Promise)) return result
-  result.catch(() => undefined)
-  // zod also answers with a promise when a transform has thrown.
-  return { issues: [{ message: 'the schema has thrown or is asynchronous, which "checked" does not allow' }] }
+function resultOfList(args: readonly unknown[], results: readonly Result[]): Result {
+  const value = [...args]
+  const issues: StandardSchemaV1.Issue[] = []
+  for (const [index, result] of results.entries()) {
+    if (!result.issues) value[index] = result.value
+    else
+      for (const { message, path = [] } of result.issues)
+        issues.push({ message: message.slice(0, issueLengthMax), path: [index, ...path] })
+  }
+  return results.some((result) => result.issues) ? { issues } : { value }
+}
+
+function after(
+  result: Result | Promise<Result>,
+  next: (result: Result) => Result | Promise<Result>,
+): Result | Promise<Result> {
+  return result instanceof Promise ? result.then(next) : next(result)
+}
+
+function isPlannedTime(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && 'plannedAtMs' in value && Object.keys(value).length === 1
+}
+
+/** Whether a schema of options has taken the time for an empty object. */
+function lacksTime(output: unknown): boolean {
+  return output instanceof Object && Object.getPrototypeOf(output) === Object.prototype && !('plannedAtMs' in output)
 }

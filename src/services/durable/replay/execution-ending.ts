@@ -95,7 +95,7 @@ export function undoNext({ call, recorded }: Situation): boolean {
 export function afterReturn(situation: Situation, returned: Returned): Decision {
   const { call, recorded, writer, history } = situation
   if ('error' in returned) {
-    const refusal = call.refusalOf(history)
+    const { refusal } = call
     return refusal === undefined ? afterThrow(situation, returned.error) : failedEndOf(situation, refusal)
   }
   call.noteSkipped(recorded.reusedReactions)
@@ -201,7 +201,7 @@ export function afterMismatch(situation: Situation, message: string): ReplayEnd 
   if (situation.cancelReason !== undefined) return cancelledEndOf(situation, `The run could not clean up. ${message}`)
   const { call, history, writer } = situation
   // Schemas that have accepted these arguments before have changed, although the version does not show that.
-  const refusal = call.refusalOf(history)
+  const { refusal } = call
   if (refusal !== undefined)
     return { kind: 'stopped', entries: writer.takeUnsent(), message: stricterSchemaText(history.key, refusal) }
   if (history.code === 'same') return failedEndOf(situation, divergenceOf(message))

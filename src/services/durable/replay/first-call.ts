@@ -9,13 +9,13 @@ import type { ToReplayer } from '../../../platform/execution-messages.ts'
 import type { RunHistory } from '../../../platform/journal.ts'
 import { Activities, type Activity, type ActivityListener, onActivityKey } from './activities.ts'
 import { AttemptTimer } from './attempt-timer.ts'
-import { callDurableFunction, type DurableFunction, type Returned } from './function-call.ts'
+import { callWithInput, type DurableFunction, type Returned } from './function-call.ts'
 import { isPinned } from './function-flags.ts'
 import { OutputWriter } from './output-writer.ts'
 import { wrapRaces } from './races.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
 import { inSharedTurn } from './shared-turn.ts'
-import { type Step, type StepContext, stepOutputKey, type StepWrapper, withStep } from './step.ts'
+import { type Step, type StepContext, stepOutputKey, type StepWrapper } from './step.ts'
 
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
@@ -115,10 +115,9 @@ class FirstCall implements ThreadExecution {
   }
 
   async #call(target: DurableFunction): Promise<void> {
-    const call = (): unknown => callDurableFunction(target, this.#history.input)
     const step = new Proxy(() => this, lazyStep) as unknown as Step
     try {
-      this.#returned = { result: await withStep(step, call) }
+      this.#returned = { result: await callWithInput(target, step, this.#history, this.#thread) }
     } catch (error) {
       this.#returned = { error }
     }

@@ -1,16 +1,17 @@
 /** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
 import { randomBytes } from '@noble/hashes/utils.js'
-import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decodeCopy } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
+import type { FromReplayer } from '../../../platform/execution-messages.ts'
 import { type AwaitedBodies, entriesMax, type RunHistory, type StepIdentity } from '../../../platform/journal.ts'
 import { type WorkTarget, workTargetOf } from '../../../platform/work-targets.ts'
 import { precedes, type StepPosition } from '../journal/dependencies.ts'
 import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
 import { type Cancellable, markCancelled, signalOf } from './cancellable.ts'
-import { refusalOf } from './checked.ts'
+import { argumentsOf, isRefusalOfRun } from './checked-arguments.ts'
 import { graceMs } from './cleanup.ts'
 import { discardedTexts } from './discarded-results.ts'
 import type { RecordedSteps } from './recorded-steps.ts'
@@ -27,7 +28,7 @@ import {
   type PendingStep,
 } from './live-steps.ts'
 import { warnOfOtherValue } from './inherited-value.ts'
-import { classesOf, hasDeclaredCleanups } from './function-flags.ts'
+import { classesOf, hasDeclaredCleanups, schemaOf } from './function-flags.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
 import { type AwaitClocks, PlainAwaits } from './plain-awaits.ts'
@@ -51,6 +52,7 @@ export type Returned = { readonly result: unknown } | { readonly error: unknown 
 export interface CallThread extends KnownClasses, AwaitClocks {
   /** For the secrets of tokens. Default: the host's Web Crypto. */
   readonly crypto?: Pick<Crypto, 'randomBytes'>
+  send(message: FromReplayer, isUrgent: boolean): void
   /** Set in a rehearsal. */
   readonly standIns?: StandIns
   /** Lets a test replace what a step does. */
@@ -72,12 +74,30 @@ export interface Caller extends LiveContext {
 }
 
 /**
- * `run-ends.ts` cuts stored stack traces at this function's name.
+ * Calls the function of a run with its arguments. Its schemas are asked outside of `step`, since a replay does not ask them.
  * @param errors - set for a failure handler.
  */
-export function callDurableFunction(target: DurableFunction, input: Uint8Array, errors?: StepErrors): unknown {
-  const args = decodeCopy(input) as unknown[]
-  errors?.reviveCauseOf(args[0])
+export function callWithInput(
+  target: DurableFunction,
+  step: Step,
+  history: RunHistory,
+  thread: Pick<CallThread, 'send'>,
+  errors?: StepErrors,
+): unknown {
+  const call = (args: unknown[]): unknown => {
+    errors?.reviveCauseOf(args[0])
+    return withStep(step, () => callDurableFunction(target, args))
+  }
+  const schemas = schemaOf(target)
+  if (schemas === undefined) return call(decodeCopy(history.input) as unknown[])
+  const subject = workTargetOf(target)?.functionName ?? (target.name || 'the function')
+  const outputs = argumentsOf(schemas, history, subject, (input) => thread.send({ kind: 'accepted', input }, false))
+  const callWithOutputs = (args: unknown[]): unknown => schemas.withOutputs(() => call(args))
+  return outputs instanceof Promise ? outputs.then(callWithOutputs) : callWithOutputs(outputs)
+}
+
+/** `run-ends.ts` cuts stored stack traces at this function's name. */
+function callDurableFunction(target: DurableFunction, args: readonly unknown[]): unknown {
   return target(...args)
 }
 
@@ -103,7 +123,6 @@ export class FunctionCall {
   /** Set for a function of a work. */
   target: WorkTarget | undefined
   name = ''
-  #function: DurableFunction | undefined
   #phase: Phase = { kind: 'running' }
   /** How the function has ended. That can happen in any phase. */
   returned: Returned | undefined
@@ -178,28 +197,26 @@ export class FunctionCall {
     if (!this.live.areCleanupsDeclared)
       this.undeclared = new UndeclaredCleanups(this.#root, this.#caller.errors, this.remarks)
     this.live.values.classes = classesOf(target)
-    this.#function = target
     this.target = workTargetOf(target)
     this.name = this.target?.functionName ?? target.name
   }
 
-  async call(target: DurableFunction, { input, isHandler }: Pick<RunHistory, 'input' | 'isHandler'>): Promise<void> {
-    const errors = isHandler === true ? this.#caller.errors : undefined
+  async call(target: DurableFunction, history: RunHistory): Promise<void> {
+    const errors = history.isHandler === true ? this.#caller.errors : undefined
     wrapRaces()
     try {
       if (isGeneratorFunction(target))
         throw new TypeError('A generator cannot be a durable function: use an async function.')
-      this.onReturned({ result: await withStep(this.step, () => callDurableFunction(target, input, errors)) })
+      this.onReturned({ result: await callWithInput(target, this.step, history, this.#caller.thread(), errors) })
     } catch (error) {
       this.onReturned({ error })
     }
   }
 
   /** Set if the function has thrown because its schemas refuse the run's arguments, and not those of a function that it calls. */
-  refusalOf({ input, isUntouched }: RunHistory): CardumenError | undefined {
+  get refusal(): CardumenError | undefined {
     const error = this.returned !== undefined && 'error' in this.returned && this.returned.error
-    if (this.askedCount > 0 || !isCardumenError(error, 'input-refused')) return undefined
-    return refusalOf(this.#function, input, this.name || 'the function', isUntouched === true ? 'no' : 'unknown')
+    return isRefusalOfRun(error) ? error : undefined
   }
 
   onReturned(returned: Returned): void {

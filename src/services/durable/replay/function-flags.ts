@@ -1,5 +1,5 @@
 /** The marks that a program can put on a durable function, where the replayer finds them. */
-import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type { KnownSchema } from '../../../base/accepted-values.ts'
 import { invalidOption } from '../../../base/cardumen-error.ts'
 import type { ResultClasses } from './result-copy.ts'
 
@@ -63,13 +63,18 @@ export function classesOf(durableFunction: object): ResultClasses | undefined {
   return Reflect.get(durableFunction, classesKey) as ResultClasses | undefined
 }
 
-/** @param schema - of the whole list of arguments, which the function checks itself. */
-export function setSchema(durableFunction: object, schema: StandardSchemaV1): void {
-  Object.defineProperty(durableFunction, schemaKey, { value: schema })
+/** The schemas of a `checked` function, as one schema of its whole list of arguments. */
+export interface ArgumentSchemas extends KnownSchema {
+  /** The function does not check the arguments of its first call within `call`, which are outputs already. */
+  withOutputs(call: () => unknown): unknown
 }
 
-export function schemaOf(value: unknown): StandardSchemaV1 | undefined {
-  return typeof value === 'function' ? (Reflect.get(value, schemaKey) as StandardSchemaV1 | undefined) : undefined
+export function setSchema(durableFunction: object, schemas: ArgumentSchemas): void {
+  Object.defineProperty(durableFunction, schemaKey, { value: schemas })
+}
+
+export function schemaOf(value: unknown): ArgumentSchemas | undefined {
+  return typeof value === 'function' ? (Reflect.get(value, schemaKey) as ArgumentSchemas | undefined) : undefined
 }
 
 /** Gives a wrapper the marks that a program has put on the function that it calls. */

@@ -101,7 +101,6 @@ export interface ReplayThread extends CallThread {
   /** The time that `Date` shows the function, if it differs from `clock`. A test skips time only on `clock`. */
   readonly dateMs?: () => number
   /** An urgent message must leave now, because a body that may never return follows. */
-  send(message: FromReplayer, isUrgent: boolean): void
   /** Wraps the call of the function in a rehearsal, for a thread that has to know the rehearsal's `step`. */
   rehearse?(step: Step, call: () => void): void
   /** Aborts what `jobSignal` returns. */

@@ -1,4 +1,5 @@
 /** Declares and steers schedules. It works on the engine alone, so no other member has to be alive. */
+import { withoutAnnotation } from '../../../base/codec/annotations.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfMagnitude } from '../../../base/option-checks.ts'
@@ -121,8 +122,9 @@ export class ScheduleClient implements Schedules {
     if (overlap !== undefined) checkOneOf('overlap', overlap, overlapChoices)
     if (!Array.isArray(args)) throw invalidOption('The type of args', typeof args, 'an array')
     // A framework may declare a schedule during any request, whose user the runs must not get.
-    const plan = durable.starts.planner.plan(remote, args, { middleware: undefined })
+    const planned = durable.starts.planner.plan(remote, args, { middleware: undefined })
     const bare = durable.starts.planner.plan(remote, args, { middleware: undefined, defaults: undefined })
+    const plan = planned.accepting === undefined ? planned : { ...planned, input: await planned.accepting }
     if (!plan.isKeyDrawn)
       throw new CardumenError('option-invalid', 'Each run of a schedule gets its own key; leave out the option "key".')
     if (plan.settings.runAtMs !== undefined)
@@ -130,11 +132,9 @@ export class ScheduleClient implements Schedules {
         'option-invalid',
         'A schedule chooses the time of each run; leave out the option "runAt".',
       )
-    if (plan.input.length > argsBytesMax)
-      throw new CardumenError(
-        'too-large',
-        `args has ${plan.input.length} bytes; a schedule stores at most ${argsBytesMax}.`,
-      )
+    const sizeBytes = withoutAnnotation(plan.input).length
+    if (sizeBytes > argsBytesMax)
+      throw new CardumenError('too-large', `args has ${sizeBytes} bytes; a schedule stores at most ${argsBytesMax}.`)
     if (!isInterval(when)) await this.#refuseAmbiguous(target, when, timeZone, options)
     const time = timeFieldsOf(await this.#checkedTime(when, timeZone), { endAtMs, runsMax })
     let isNewEnd = false

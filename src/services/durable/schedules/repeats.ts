@@ -5,6 +5,7 @@
  * of the latest such declaration for each release. Any declaration with another digest is a change, and so is one by a
  * process that has already set the schedule.
  */
+import { withoutAnnotation } from '../../../base/codec/annotations.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { isSameRelease } from '../runs/client.ts'
@@ -46,7 +47,7 @@ export function judgeDeclaration(
 function digestOf(crypto: Crypto, declaration: ScheduleDeclaration): string {
   const { timing, timeZone } = declaredTimeOf(declaration)
   const { missed, overlap, endAtMs, runsMax, template } = declaration
-  const call = [template.functionName, template.input, ...givenOptionsOf(declaration)]
+  const call = [template.functionName, withoutAnnotation(template.input), ...givenOptionsOf(declaration)]
   const fields = [timing, timeZone, missed, overlap, endAtMs, runsMax, ...call]
   return crypto
     .sha256(encode(fields.map((each) => each ?? null)))

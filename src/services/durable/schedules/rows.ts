@@ -6,9 +6,10 @@
  *
  * `backlog.ts` has the rows that keep its runs apart, and `standby-declarations.ts` the declarations of other releases.
  */
+import { withItem } from '../../../base/accepted-values.ts'
+import { withoutAnnotation } from '../../../base/codec/annotations.ts'
 import { equalBytes } from '../../../base/bytes.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Condition, Engine, Operation } from '../../../platform/engine.ts'
 import { timedKey } from '../../../store/due-index.ts'
@@ -186,7 +187,8 @@ export function hasSameInstants(
 /** Whether they differ in more than their options, which change with the defaults of each release. */
 export function isAnotherCall(row: ScheduleDeclaration, declaration: ScheduleDeclaration): boolean {
   const [stored, { functionName, input }] = [row.template, declaration.template]
-  return !hasSameInstants(row, declaration) || stored.functionName !== functionName || !equalBytes(stored.input, input)
+  const hasSameArguments = equalBytes(withoutAnnotation(stored.input), withoutAnnotation(input))
+  return !hasSameInstants(row, declaration) || stored.functionName !== functionName || !hasSameArguments
 }
 
 export function inWordsOf(row: ScheduleRow): string {
@@ -333,5 +335,5 @@ export async function declaredOf(
 }
 
 export function templateAt(template: RunTemplate, plannedAtMs: number): RunTemplate {
-  return { ...template, input: encode([...(decode(template.input) as unknown[]), { plannedAtMs } satisfies Planned]) }
+  return { ...template, input: withItem(template.input, { plannedAtMs } satisfies Planned) }
 }

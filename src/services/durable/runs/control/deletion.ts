@@ -318,7 +318,7 @@ async function releasesOf(
   const inbox = await readInbox(engine, key).catch(unlessUnreadable)
   const recorded = [row.state, ...journal, ...(inbox ?? [])].map((each) => ('value' in each ? each.value : undefined))
   const referenceRows = new Set<string>()
-  for (const value of [row.input, row.continuation?.input, ...recorded]) {
+  for (const value of [row.input, ...(row.formerInputs ?? []), row.continuation?.input, ...recorded]) {
     if (value === undefined || value instanceof Uint8Array) continue
     referenceRows.add(referenceKey(value.digest, rowNameOf(key)))
     referenceRows.add(referenceKey(value.digest, holderKeyOf(key, generationOf(row))))

@@ -150,7 +150,8 @@ export async function vacate(
   const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
   const kept = bytes && keptOutcome(run, { ...state, value: await contents.store(bytes, keptKey) }, nowMs)
   const journal = await readableJournal(engine, run)
-  const values = [row.input, state.value, ...journal.flatMap((entry) => ('value' in entry ? [entry.value] : []))]
+  const recorded = journal.flatMap((entry) => ('value' in entry ? [entry.value] : []))
+  const values = [row.input, ...(row.formerInputs ?? []), state.value, ...recorded]
   const then = [...retentionsOf(key, values, nowMs), ...(kept === undefined ? [] : [kept])]
   await removeRun(engine, run, { ...move, then })
 }

@@ -1,6 +1,5 @@
 /** Plans a start without waiting: checks its options, encodes its arguments, and generates its key if it has none. */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
-import { decodeCopy } from '../../../../base/codec/codec.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkOneOf, guessFor, unknownOptionIn, warnOnce } from '../../../../base/option-checks.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
@@ -12,7 +11,7 @@ import { notStartable, targetKey, workNameOf } from '../../../../platform/work-t
 import type { Participant } from '../../../../store/participant.ts'
 import { encodeAs } from '../../../../store/engine-request.ts'
 import type { RemoteTarget } from '../../../compute/client.ts'
-import { checkedArguments } from '../../replay/checked.ts'
+import { acceptedInput, acceptedScheduleInput } from '../../replay/checked-arguments.ts'
 import type { QueueTarget, RunCallOptions, StartOptions } from '../../run-types.ts'
 import { cannotCancel, type Claim, missingKey, optionNeedingKey, replaceablesOf } from './key-reuse.ts'
 
@@ -46,6 +45,8 @@ export interface PlannedStart extends Call, Claim, RunCallOptions {
   /** `url` is the identifier of a module that the system knows, so its files are not needed here. */
   readonly isIdentified?: true
   readonly isKeyDrawn: boolean
+  /** Set for an asynchronous schema. It gives the `input` to store; without it, only the worker checks the arguments. */
+  readonly accepting: Promise<Uint8Array> | undefined
   readonly settings: JobSettings<QueueTarget>
   /** Its imported defaults have `fromArguments`. */
   readonly followsArguments: boolean
@@ -112,7 +113,7 @@ export class Planner {
     const options: StartOptions & RunCallOptions = target.options
     const { onConflict = target.defaults?.run?.onConflict, signal, timeoutMs } = options
     const input = encodeAs(`${functionName}: args`, args)
-    this.#checkArguments(target, input, isScheduled)
+    const accepted = this.#accepted(target, input, isScheduled)
     const takesKey = !isScheduled && (options.key ?? options.debounce ?? options.throttle) === undefined
     const checked = this.#checked?.target === target ? this.#checked : this.#check(target, input, takesKey)
     const { settings, replace, retention, deadlineMs } = checked
@@ -126,7 +127,8 @@ export class Planner {
     return {
       url,
       functionName,
-      input,
+      input: accepted instanceof Promise ? input : accepted,
+      accepting: accepted instanceof Promise ? accepted : undefined,
       key,
       isKeyDrawn,
       openKey,
@@ -144,16 +146,15 @@ export class Planner {
     }
   }
 
-  /** Checks what the function will get: a copy of the stored arguments, and after them the time of a scheduled run. */
-  #checkArguments({ schema, functionName }: RemoteTarget, input: Uint8Array, isScheduled: boolean): void {
-    if (schema === undefined) return
-    const args = decodeCopy(input) as unknown[]
-    if (isScheduled) args.push({ plannedAtMs: this.#member.clock.wallMs() })
-    checkedArguments(
-      schema,
-      args,
-      isScheduled ? `${functionName}, whose schedule appends { plannedAtMs },` : functionName,
-    )
+  #accepted(target: RemoteTarget, input: Uint8Array, isScheduled: boolean): Uint8Array | Promise<Uint8Array> {
+    const { schema, functionName } = target
+    if (schema === undefined) return input
+    const accepted = isScheduled
+      ? acceptedScheduleInput(schema, input, functionName, this.#member.clock.wallMs())
+      : acceptedInput(schema, input, functionName)
+    // The start may be refused for its options before this is awaited.
+    if (accepted instanceof Promise) accepted.catch(() => undefined)
+    return accepted
   }
 
   #check(target: RemoteTarget, input: Uint8Array, takesKey: boolean): CheckedOptions {

@@ -88,6 +88,10 @@ export class Relay implements ExecutionEvents {
     return false
   }
 
+  onAccepted(input: Uint8Array): void {
+    this.#record.acceptedInput = input
+  }
+
   onClaimNeeded(): void {
     this.#needsClaim = true
     this.#record.wakeup.wake()

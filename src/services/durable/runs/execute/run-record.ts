@@ -140,6 +140,8 @@ export class RunRecord {
   readonly wakeup = new Wakeup()
   /** An undo has failed, so what the run owes may have changed. */
   hasFailedUndo = false
+  /** The input with the outputs that this execution has computed. It waits for a write that the run needs anyway. */
+  acceptedInput: Uint8Array | undefined
   #hasCancelItem = false
   #isWithdrawn = false
   #deadlineAboveMs: number | undefined
@@ -315,8 +317,20 @@ export class RunRecord {
 
   /** Call this before the first step begins. */
   async storeHasSteps(): Promise<void> {
-    if (this.#version === this.#markedVersion) this.#row = { ...this.#row, hasSteps: true }
+    if (this.acceptedInput !== undefined) await this.update({ ...(await this.#takeAcceptedInput()), hasSteps: true })
+    else if (this.#version === this.#markedVersion) this.#row = { ...this.#row, hasSteps: true }
     else await this.update({ hasSteps: true })
+  }
+
+  /** The fields that store `acceptedInput`. */
+  async #takeAcceptedInput(): Promise<Partial<RunRow>> {
+    const { acceptedInput } = this
+    this.acceptedInput = undefined
+    if (acceptedInput === undefined) return {}
+    const input = await this.#store(acceptedInput)
+    const { continuation, input: former, formerInputs = [] } = this.#row
+    if (continuation !== undefined) return { continuation: { ...continuation, input } }
+    return former instanceof Uint8Array ? { input } : { input, formerInputs: [...formerInputs, former] }
   }
 
   /** Notes that an execution has ended without a report. The next write stores it. */
@@ -427,6 +441,7 @@ export class RunRecord {
     code: Code,
     fields?: Pick<RunRow, 'unreadStarts'>,
   ): Promise<void> {
+    this.acceptedInput = undefined
     await this.write(entries)
     if (this.output !== undefined) await this.output.flush()
     const { engine, retry } = this.context
@@ -470,7 +485,11 @@ export class RunRecord {
     const prepared = entries.every(isStoredAsItIs) ? entries : await this.#prepareAll(entries)
     const share = this.output?.shareOf(entries)
     const output = share instanceof Promise ? await share : share
+    const { acceptedInput } = this
+    const needsInput = acceptedInput !== undefined && (entries.length > 0 || release?.state.kind !== 'done')
+    const accepted = needsInput ? await this.#takeAcceptedInput() : undefined
     const { row, parts } = this.#rowAfter(prepared, release)
+    if (accepted !== undefined) Object.assign(row, accepted)
     if (output !== undefined && output.writes.length > 0) {
       row.hasOutput = true
       parts.push(...output.writes)
@@ -481,6 +500,7 @@ export class RunRecord {
     // A condition fails if the inbox has changed, or if a parent or child has changed since it was read.
     while (!(await this.context.retry(commit)).succeeded)
       if (needsFreshInbox(row)) {
+        this.acceptedInput ??= acceptedInput
         await output?.storeAlone()
         return false
       }

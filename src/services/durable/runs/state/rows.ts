@@ -243,6 +243,8 @@ export interface RunRow extends RunSpec {
   readonly hasOutput?: true | undefined
   /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
   readonly continuation?: Continuation | undefined
+  /** Large inputs that were replaced when a worker stored the outputs of its schemas. A deletion releases them too. */
+  readonly formerInputs?: readonly StoredValue[] | undefined
   /** Set in older rows, whose step keys lack the `instance`. */
   readonly hasShortKeys?: true
   /** A sentence that names the steps that were unfinished when the function returned. */
