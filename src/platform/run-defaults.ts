@@ -160,12 +160,12 @@ export function resolveStored<Start extends StoredStart>(
     invalidOption(`${option} of ${start.functionName}`, value, expected)
   const { settings, retention = start, deadlineMs, key } = resolveRun(optionsIn(start), defaults, call, invalid)
   const { job, retries, attemptTimeoutMs, crashes, tags } = settings
-  const { retentionMs, retentionByOutcome } = retention
+  const { retentionMs, retentionByOutcome } = start.given?.includes('retentionMs') === true ? start : retention
   const resolved = { job, retries, attemptTimeoutMs, crashes, tags, deadlineMs, retentionMs, retentionByOutcome }
   return { resolved: { ...start, ...resolved, given: undefined, place: undefined }, key }
 }
 
-/** The options that the caller has given, as far as defaults concern them. */
+/** The options that the caller has given, as far as defaults concern them. Its retention is final. */
 function optionsIn(start: StoredStart): RunOptions<string> {
   const { given = [], job, place = job, retries } = start
   const ifGiven = <Value>(name: keyof RunDefaults, value: Value): Value | undefined =>
@@ -180,6 +180,5 @@ function optionsIn(start: StoredStart): RunOptions<string> {
     crashes: ifGiven('crashes', start.crashes),
     tags: ifGiven('tags', start.tags ?? []),
     deadlineMs: ifGiven('deadlineMs', Math.max(0, start.deadlineMs)),
-    retentionMs: ifGiven('retentionMs', start.retentionByOutcome ?? start.retentionMs),
   }
 }

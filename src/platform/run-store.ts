@@ -125,7 +125,7 @@ export interface RunFacts {
   /** The version of the code that the run needs. */
   readonly pin?: string | undefined
   readonly tags?: readonly string[] | undefined
-  /** Marks the few runs that a duty must find. */
+  /** Marks the few runs that a duty must find. With `triggered`, an expiry triggers a look at the run, and not its removal. */
   readonly flag?: 'incompatible' | 'unreadable' | 'triggered' | 'owing' | undefined
   /** The attempt's number from the second on, and the error in one line. The store only keeps these, for operators. */
   readonly attempt?: number | undefined

@@ -371,7 +371,18 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
   'schedule-unserved': onlyShows,
   'schedule-late': onlyShows,
   'alarm-late': onlyShows,
-  'subscription-stalled': onlyShows,
+  'subscription-stalled': [
+    {
+      cure: /--replay 0s$/,
+      isLate: true,
+      async inProgram({ system, name }) {
+        const topic = defineTopic(name, z.number())
+        await system.publish(topic, 1)
+        for await (const _ of system.subscribe(topic, { as: 'mail' })) break
+        await system.subscription(topic, 'mail').pause()
+      },
+    },
+  ],
   'messages-failed': [
     { cure: /--retry$/, inProgram: failedMessage },
     { cure: /--cancel$/, inProgram: failedMessage },

@@ -243,7 +243,10 @@ describe('the list of problems', () => {
       [],
     )
     const found = await problems(hourMs)
-    assert.partialDeepStrictEqual(found[0], { kind: 'subscription-stalled', why: 'It is paused: resume it.' })
+    assert.partialDeepStrictEqual(found[0], {
+      kind: 'subscription-stalled',
+      why: 'It is paused: resume it. Not acknowledged: 1 message.',
+    })
     assert.ok(((await survey(hourMs)).subscriptions[0]?.lagMs ?? 0) >= hourMs)
   })
 

@@ -228,7 +228,7 @@ const kinds = {
   'subscription-stalled': [
     'error',
     ({ subject, example }) => `The subscription ${example} of ${subject} stands still`,
-    'Start or fix its consumer. If it is no longer needed, remove it.',
+    'Start or fix its consumer, or skip its messages. If it is no longer needed, remove it.',
   ],
   'messages-failed': [
     'warning',
@@ -273,7 +273,7 @@ const kinds = {
   'runs-failed': [
     'warning',
     (facts) => `Failed: ${many(facts, 'run')} of ${facts.subject}`,
-    'Fix the cause and retry them, or purge them.',
+    'Fix the cause and retry them, or purge them. Unless they have a retention, they stay until then.',
   ],
 } as const satisfies Record<string, Kind>
 

@@ -257,7 +257,7 @@ export async function subscriptionProblems(system: System, nowMs: number): Promi
   const found = { facts: [] as SubscriptionFacts[], problems: [] as Problem[] }
   const look = async ({ id, path: topic }: { readonly id: string; readonly path: string }): Promise<void> => {
     const [listed] = await Array.fromAsync(listTopics(member, id))
-    for (const { name, waiting, running, failed, problem: why } of listed?.subscriptions ?? []) {
+    for (const { name, waiting, running, failed, problem: obstacle } of listed?.subscriptions ?? []) {
       const unacknowledged = waiting + running
       const { openMs, failedMs } = unacknowledged + failed > 0 ? await oldestMessagesOf(member.engine, id, name) : {}
       const lagMs = unacknowledged === 0 ? 0 : Math.max(0, nowMs - (openMs ?? nowMs))
@@ -265,10 +265,20 @@ export async function subscriptionProblems(system: System, nowMs: number): Promi
       const show = `cardumen work topics ${shellWord(topic)}`
       const common = { subject: topic, example: name }
       const own = `${show} ${shellWord(name)}`
+      const isOverdue = lagMs > (listed?.retentionMs ?? Infinity)
+      const why = obstacle ?? (isOverdue ? 'Its consumers are so far behind that the topic keeps growing.' : undefined)
+      const backlog = unacknowledged === 0 ? '' : ` Not acknowledged: ${counted(unacknowledged, 'message')}.`
+      const commands = unacknowledged === 0 ? [show] : [show, `${own} --replay 0s`]
       // Without unacknowledged messages, `why` is about expired messages or a damaged row.
       if (why !== undefined && (lagMs > standstillMsMax || unacknowledged === 0))
         found.problems.push(
-          problem('subscription-stalled', { ...common, sinceMs: openMs, count: unacknowledged, why, commands: [show] }),
+          problem('subscription-stalled', {
+            ...common,
+            sinceMs: openMs,
+            count: unacknowledged,
+            why: why + backlog,
+            commands,
+          }),
         )
       if (failed > 0)
         found.problems.push(

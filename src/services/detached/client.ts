@@ -23,6 +23,7 @@ import {
   type Program,
   type Sweep,
   supervisorName,
+  sweepRetentionMs,
   workName,
 } from './interface.ts'
 import { countOf, itemName, type Items } from './items.ts'
@@ -257,9 +258,17 @@ async function submit(
   options: StartOptions,
 ): Promise<string> {
   const target = system.open(programs)[functionName] as unknown as WorkFunction<(...args: unknown[]) => void>
+  const retention = functionName === 'sweep' && { retentionMs: sweepRetentionMs }
   const run = await target
     // The death of the run's owner is never the program's fault.
-    .with({ ...options, replace: 'ended', onConflict: 'use-existing', tags: [workName], crashes: Infinity })
+    .with({
+      ...options,
+      ...retention,
+      replace: 'ended',
+      onConflict: 'use-existing',
+      tags: [workName],
+      crashes: Infinity,
+    })
     .start(...input)
   if (!run.isNew) throw nameInUse(run.key)
   return run.key

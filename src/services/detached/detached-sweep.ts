@@ -16,7 +16,7 @@ import type { System } from '../system.ts'
 import { areMet, awaitDependencies } from './after.ts'
 import { type ProgramContext, ProgramRun, type RunLog, type Served } from './program-run.ts'
 import { countHosts, failingHostsOf, type ItemHosts } from './failing-hosts.ts'
-import { type Program, type Status, type Sweep, workName } from './interface.ts'
+import { type Program, type Status, type Sweep, sweepRetentionMs, workName } from './interface.ts'
 import { itemName, withItem } from './items.ts'
 import { checkBuilt } from './later-executable.ts'
 import { type Detached, findDetached, itemRunsOf, nameInUse } from './inspect.ts'
@@ -175,7 +175,9 @@ async function runItem(system: System, name: string, program: Program, plan: Swe
 
 /** Takes the name from an item of another round, but from no other run. @throws CardumenError `run-exists`. */
 async function submitItem(system: System, key: string, item: Program, { id, on }: Sweep): Promise<RunHandle> {
-  const exec = system.open(programsByName).exec.with({ key, tags: [id], crashes: Infinity })
+  const exec = system
+    .open(programsByName)
+    .exec.with({ key, tags: [id], crashes: Infinity, retentionMs: sweepRetentionMs })
   // An item waits for a host instead of failing, since the only one that can run it may just have died.
   const first = { kind: 'run', on, commands: [], hasStarted: true }
   const run = await exec.with({ onConflict: 'use-existing' }).start(item, first)

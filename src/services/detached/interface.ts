@@ -39,6 +39,8 @@ export { countOf, itemName, type Items, itemVariable, withItem } from './items.t
 export type { Launch, LaunchExit, Launches, LaunchesRequest, MpiHost, MpiRole } from './mpi-launches.ts'
 export { type ReservedTime, totalTime, withStart } from './reserved-time.ts'
 
+/** A sweep and its failed items expire like the others, since a later retry would not know which items have succeeded. */
+export const sweepRetentionMs: number = 7 * 86_400_000
 export const workName = detachedWork
 /** Tells the commands inside a program which reservation they run in. */
 export const reservationVariable = 'CARDUMEN_RESERVATION'

@@ -48,7 +48,10 @@ export interface StartOptions extends JobOptions {
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
   readonly deadlineMs?: Duration | undefined
-  /** How long the run and its key are kept after its end, or after each kind of end. Default seven days; may be Infinity. */
+  /**
+   * How long the run and its key are kept after its end, or after each kind of end; may be Infinity. Default seven days,
+   * after which a failed run only frees its key, and stays until its failure has been dealt with.
+   */
   readonly retentionMs?: Duration | RetentionByOutcome | undefined
   /**
    * Goes to the run that has the `key`, whatever its arguments, or starts the run and is its first message. With it,

@@ -190,7 +190,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
   ],
   'subscription-stalled': ({ subject, example }) => [
     `La suscripción ${example} de ${subject} no avanza`,
-    'Inicie o corrija su consumidor. Si ya no hace falta, elimínela.',
+    'Inicie o corrija su consumidor, u omita sus mensajes. Si ya no hace falta, elimínela.',
   ],
   'messages-failed': (each) => [
     `Con falla: ${many(each, 'mensaje')} de ${each.subject} para ${each.example}`,
@@ -227,7 +227,7 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
   ],
   'runs-failed': (each) => [
     `Con falla: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
-    'Corrija la causa y reinténtelas, o elimínelas.',
+    'Corrija la causa y reinténtelas, o elimínelas. Si no tienen retención, se conservan hasta entonces.',
   ],
 }
 

@@ -209,11 +209,12 @@ export class Appender {
       ids,
       messages: fresh.map(({ key, value }) => [key, value]),
     }
-    const retentionMs = batches.findLast((batch) => batch.retentionMs !== undefined)?.retentionMs ?? head.retentionMs
+    const retentionMs = batches.findLast((batch) => batch.retentionMs !== undefined)?.retentionMs
+    const retention = retentionMs !== undefined && ({ retentionMs, isRetentionStated: true } as const)
     const marks = ids.map((id): Operation => ({ kind: 'put', key: idKeyOf(topic, id), value: new Uint8Array(0) }))
     return {
       result: undefined,
-      value: encodeRow({ ...head, next, atMs, retentionMs, ...(combiner !== head.combiner && { combiner }) }),
+      value: encodeRow({ ...head, next, atMs, ...retention, ...(combiner !== head.combiner && { combiner }) }),
       also: [{ kind: 'put', key: segmentKeyOf(topic, next - 1), value: encodeRow(segment) }, ...marks],
     }
   }

@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { slow } from '../../../../test/support/effort.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { System } from '../../system.ts'
+import { listTopics } from './client.ts'
 import { openMax } from './cursor.ts'
 import { defineTopic, type ReadTopicOptions, type SubscribeOptions, type Topic } from './interface.ts'
 
@@ -117,6 +118,32 @@ describe('a topic', () => {
       await system.revoke(capability, { branch })
       await ended
     }))
+
+  for (const retentionMs of [undefined, 7 * 86_400_000])
+    it(`${retentionMs ? 'drops' : 'keeps'} old messages that are not acknowledged, ${retentionMs ? 'with' : 'without'} a retention`, () =>
+      play(async (system) => {
+        const { clock } = system.internals.member
+        const sweep = async (): Promise<number> => {
+          await system.sleep(11_000)
+          await publish(system, [0])
+          await system.sleep(1_000)
+          return (await Array.fromAsync(listTopics(system.internals.member)))[0]?.kept ?? 0
+        }
+        await system.publish(defineTopic('orders', z.number(), { retentionMs }), 1)
+        await read(system, { as: 'late' })
+        await publishTexts(system, 200)
+        await publish(system, [2])
+        await read(system)
+        const wallMs = clock.wallMs.bind(clock)
+        it.mock.method(clock, 'wallMs', () => wallMs() + 8 * 86_400_000)
+        assert.equal(await sweep(), retentionMs ? 1 : 202)
+        if (retentionMs !== undefined) return
+        assert.equal((await read(system, { as: 'late' }, 2_000, Anything)).length, 202)
+        assert.equal(await sweep(), 203)
+        assert.equal((await failedOf(system)).length, 200)
+        await system.subscription(Orders, as).cancel('all')
+        assert.equal(await sweep(), 3)
+      }))
 
   it('removes expired messages and their ids, and all rows when it is destroyed', () =>
     play(async (system) => {

@@ -260,6 +260,11 @@ export function backoffLeftMs({ attempts, failedAtMs }: Open, nowMs: number): nu
   return Math.abs(nowMs - failedAtMs) < delayMs ? failedAtMs + delayMs - nowMs : 0
 }
 
+/** Leaves out the messages on pages. */
+export function firstUnacknowledgedIn({ next, open, parked }: Cursor): number {
+  return Math.min(next, open.find(({ state }) => state !== 'done')?.number ?? next, ...parked.map(({ from }) => from))
+}
+
 export function failedIn(cursor: Cursor): Open[] {
   return cursor.open.filter(({ state }) => state === 'failed')
 }

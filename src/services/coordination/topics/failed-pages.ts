@@ -5,7 +5,7 @@
  * at a time. A page changes only in a commit that also changes the cursor's counts, so the cursor's revision guards both.
  */
 import { sortableNumber } from '../../../base/sortable-number.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Engine, Operation } from '../../../platform/engine.ts'
 import { type Cursor, failedIn, type Open, reopen } from './cursor.ts'
 import { cursorOf, encodePage, pageOf, prefixOf, subscriptionKeyOf } from './rows.ts'
@@ -38,6 +38,14 @@ export class FailedPages {
   async *messages(): AsyncGenerator<Open> {
     for await (const page of this.#failed()) yield* page.messages
     yield* failedIn(this.#cursor)
+  }
+
+  /** The least number on any page, whether it is failed or retried. */
+  async firstNumber(): Promise<number> {
+    let first = Infinity
+    for await (const entry of entriesOf(this.#engine, this.#prefix))
+      first = Math.min(first, ...pageOf(entry).map(({ number }) => number))
+    return first
   }
 
   /** Moves the cursor's failed messages to pages, if there are more than `keptMax`. */

@@ -33,6 +33,8 @@ export interface Head {
   /** The time of the last segment. Times never decrease along the log, whatever the publishers' clocks say. */
   readonly atMs: number
   readonly retentionMs: number
+  /** A publisher has stated the retention. Unset in older rows. */
+  readonly isRetentionStated?: true
   readonly combiner?: Combiner | undefined
 }
 

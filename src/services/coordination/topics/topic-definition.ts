@@ -7,7 +7,10 @@ import type { Capability } from '../../../kernel/capabilities/capability.ts'
 
 /** The options of `defineTopic`. */
 export interface TopicOptions {
-  /** How long messages are kept, acknowledged or not; may be Infinity. Default: as stored, at first seven days. */
+  /**
+   * How long messages are kept, acknowledged or not; may be Infinity. It is stored with the topic. If it was never given,
+   * a message is kept for seven days, and then until every subscription has acknowledged it or given it up.
+   */
   readonly retentionMs?: number | undefined
 }
 

@@ -3,12 +3,13 @@ import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'
 import { attempt } from '../../../base/thrown.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
 import { SharedReads } from '../../../store/shared-reads.ts'
-import { prune } from './cursor.ts'
+import { firstUnacknowledgedIn, prune } from './cursor.ts'
 import { expiredText } from './description.ts'
+import { FailedPages } from './failed-pages.ts'
 import {
   cursorOf,
   type Head,
@@ -33,6 +34,11 @@ const warningsKeptMax = 1_024
 
 export function drawToken({ crypto }: Member): string {
   return crypto.randomBytes(tokenBytes).toHex()
+}
+
+/** Unless a program has stated the retention, a message outlasts it until every subscription has dealt with it. */
+function keepsUnacknowledged({ retentionMs, isRetentionStated }: Head): boolean {
+  return isRetentionStated !== true && retentionMs === retentionMsDefault
 }
 
 export class Log {
@@ -122,14 +128,16 @@ export class Log {
   /** The head moves first, so that it never promises a message that is gone. */
   async #sweep(): Promise<void> {
     const { engine, clock } = this.#member
-    const { retentionMs } = this.headOf(await this.row.read())
-    const first = await this.numberAt(clock.wallMs() - retentionMs)
+    const before = this.headOf(await this.row.read())
+    const young = await this.numberAt(clock.wallMs() - before.retentionMs)
+    const first = young > before.first && keepsUnacknowledged(before) ? await this.#firstNeeded(young) : young
     // At every await the retention may change, or the topic may be destroyed and created again.
     const movedFrom = await this.row.update(async (row) => {
       const head = this.headOf(row)
       const [last] = first > head.first ? await this.segmentsFrom(first - 1, 1) : []
       const moves =
         last !== undefined &&
+        keepsUnacknowledged(head) === keepsUnacknowledged(before) &&
         last.first + last.messages.length === first &&
         last.atMs < clock.wallMs() - head.retentionMs
       return moves ? { result: head.first, value: encodeRow({ ...head, first }) } : { result: undefined }
@@ -150,6 +158,31 @@ export class Log {
       )
       if (expired.length < count) return
     }
+  }
+
+  /** The beginning of the first segment with a message that a subscription has not acknowledged, or else `limit`. */
+  async #firstNeeded(limit: number): Promise<number> {
+    const prefix = prefixOf('subscription', this.id)
+    let needed = limit
+    for await (const row of entriesOf(this.#member.engine, prefix))
+      needed = Math.min(needed, await this.#firstNeededBy(row.key.slice(prefix.length, -1), row))
+    if (needed === limit) return limit
+    const [segment] = await this.segmentsFrom(needed, 1)
+    return Math.min(needed, segment?.first ?? needed)
+  }
+
+  /** In doubt, it needs all messages. */
+  async #firstNeededBy(name: string, row: Row): Promise<number> {
+    const { engine } = this.#member
+    const cursor = attempt(() => cursorOf(row))
+    if (cursor === undefined) return 0
+    const inCursor = firstUnacknowledgedIn(cursor)
+    if (cursor.pages.failed + cursor.pages.retried === 0) return inCursor
+    const onPages = await new FailedPages(engine, this.id, name, cursor).firstNumber()
+    // A retry may have moved messages from a page to the cursor meanwhile.
+    const again = await engine.get(row.key)
+    const later = again && attempt(() => cursorOf(again))
+    return JSON.stringify(later?.pages) === JSON.stringify(cursor.pages) ? Math.min(inCursor, onPages) : 0
   }
 
   /** A subscription that loses messages often has no consumer that could say so. */

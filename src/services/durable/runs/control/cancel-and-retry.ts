@@ -50,6 +50,7 @@ import {
   unknownRun,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { isSameFailure } from '../state/kept-failures.ts'
 import { enter } from '../state/transitions.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
 import {
@@ -290,11 +291,8 @@ export async function retryRun(
   if ((await guard.transact(change)).succeeded) return
   const later = mode.skipsUnasked ? await afterTrial(member, run.key) : await findRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()
-  // The late start of a failure handler rewrites the row, but leaves the run as it was.
-  const isSameFailure =
-    state.kind === 'failed' && later.row.state.kind === 'failed' && later.row.state.atMs === state.atMs
-  const wasHandled = isSameFailure && later.row.failures?.isHandled !== run.row.failures?.isHandled
-  if (wasHandled || (mode.skipsUnasked && 'isMisfit' in later.row.state))
+  // The late start of a failure handler, a fork and the sweep rewrite the row, but leave the run as it was.
+  if (isSameFailure(run.row, later.row) || (mode.skipsUnasked && 'isMisfit' in later.row.state))
     await retryRun(member, endings, later, mode, guard)
 }
 

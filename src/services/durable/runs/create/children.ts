@@ -13,7 +13,7 @@ import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { childKeyTaken, outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
-import { type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import { keepsFailures, type Retention, retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/row-formats.ts'
 import { childKeyIn, idOf, outcomeKeyOf } from '../../journal/entries.ts'
@@ -74,6 +74,7 @@ import { sealOf } from '../state/seals.ts'
 import { isChildOf, movedParentOf } from '../state/moved-runs.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
 import { awaitingOf, removalOfCall, sharedCallKeyOf, sharedCallsFeature } from '../state/shared-calls.ts'
+import { mayStayForParent } from '../state/kept-failures.ts'
 import { enter } from '../state/transitions.ts'
 
 type ChildEntry = Extract<Entry, { kind: 'child' }>
@@ -127,8 +128,10 @@ export function retentionOfChild(
   parent: Retention,
   { type, retention = parent }: Pick<ChildEntry, 'type' | 'retention'>,
 ): Retention {
-  const leastMs = type === 'call' ? retentionTimesOf(parent).failed : 0
-  return retentionFor(retentionTimesOf(retention), { failed: leastMs, cancelled: leastMs })
+  if (type !== 'call') return retentionFor(retentionTimesOf(retention))
+  const leastMs = retentionTimesOf(parent).failed
+  const times = { ...retentionTimesOf(retention), keepsFailures: keepsFailures(parent) }
+  return retentionFor(times, { failed: leastMs, cancelled: leastMs })
 }
 
 /** What a parent learns of its child's end, besides the value. */
@@ -335,6 +338,7 @@ async function isReplaced(
   parent: StoredRun,
   { key, isKeyChosen, atMs }: ChildEntry,
 ): Promise<boolean> {
+  if (mayStayForParent(child) && isChildOf(child, parent) && !isOfEarlierParent(child, parent)) return false
   if (isKeyChosen === true) return isOver(child, atMs)
   if (isOfEarlierParent(child, parent)) return isOver(child, atMs, ['ended'])
   if (!isOver(child, atMs)) return false

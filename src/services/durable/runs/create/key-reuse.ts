@@ -21,6 +21,7 @@ import { type Replaceable, replaceables, type StartOptions } from '../../run-typ
 import { moveOfRun } from '../undos/move-aside.ts'
 import { isOverdue } from '../state/cancelling.ts'
 import { firstRow, noChange, type RunChange, writeOf } from '../state/run-transactions.ts'
+import { isKeptFailure } from '../state/kept-failures.ts'
 import { cancelPart, readableJournal } from '../state/run-parts.ts'
 import { keptOutcome, removeRun } from '../state/run-removal.ts'
 import {
@@ -131,17 +132,19 @@ export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonl
 
 /**
  * Removes an ended run, unless it has changed since it was read. A run that owes undos, or that is to keep its messages,
- * moves to another key.
+ * moves to another key. So does a failure that has not been dealt with, unless the start asks to replace it.
  */
 export async function vacate(
   { engine, contents }: RunStores,
   run: StoredRun,
   claim: Claim,
   nowMs: number,
-  { keepsMessages = false } = {},
+  options: { readonly keepsMessages?: boolean } = {},
 ): Promise<void> {
   const { key, row } = run
   claim.isKeyUsed = true
+  const isReplaced = claim.replace?.some((kind) => kind === 'failed' || kind === 'ended') === true
+  const keepsMessages = options.keepsMessages === true || (isKeptFailure(row) && !isReplaced)
   const isKept = keepsMessages || row.owedUndos !== undefined
   const move = isKept ? await moveOfRun({ engine, contents }, run, keepsMessages, nowMs) : noChange
   if (move === undefined) return

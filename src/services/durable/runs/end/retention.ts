@@ -11,13 +11,25 @@ import type { RunEntry } from '../../../../platform/run-store.ts'
 import { decodeRow } from '../../../../store/row-formats.ts'
 import { Scanner } from '../../../../store/scanner.ts'
 import { changeOfRun } from '../state/run-transactions.ts'
-import { foundPages, replacedPrefix, type StoredRun } from '../state/rows.ts'
+import { isKeptFailure, mayStayForParent } from '../state/kept-failures.ts'
+import { movedParentOf } from '../state/moved-runs.ts'
+import {
+  foundPages,
+  hasEnded,
+  outcomeIdOf,
+  readableRunsAt,
+  replacedPrefix,
+  runIdOf,
+  type StoredRun,
+} from '../state/rows.ts'
+import { inboxPrefix, readPart } from '../state/run-parts.ts'
 import { readableOrSetAside } from '../state/set-aside.ts'
 import { forgetTrigger, eraseRuns, removeAwaitedRun, removeRun, type ReplacedRow } from '../state/run-removal.ts'
 import { stillAwaitedAmong } from '../state/shared-calls.ts'
 
 /** A run also stays this long beyond its retention, so that waiting callers can read its result. */
 export const sweepEveryMs = 10_000
+const askParentEveryMs = 86_400_000
 const replacedKeptMs = 60_000
 const runsAtOnce = 1_000
 const deletionsAtOnce = operationsPerTransactionMax / 2
@@ -68,7 +80,8 @@ async function removeUnflagged({ engine, clock }: Sweeper, untilMs: number, sign
 }
 
 /**
- * A debounced or throttled run keeps its flag until the key that points to it is deleted. Resolves to whether any has lost it.
+ * A debounced or throttled run keeps its flag until the key that points to it is deleted, and a child until its parent no
+ * longer needs it. Resolves to whether any has changed.
  * No index has these runs by their expiry, but they come first among all runs once the others are removed.
  */
 async function unflagTriggered(engine: Engine, untilMs: number, signal: Signal): Promise<boolean> {
@@ -77,24 +90,39 @@ async function unflagTriggered(engine: Engine, untilMs: number, signal: Signal):
   // Often none is due, so the first page has one.
   for await (const entries of foundPages(engine.runs, {}, { by: 'expiresMs', runsMax: 1 }, () => deletionsAtOnce)) {
     const due = entries.filter(({ facts }) => facts.flag === 'triggered' && (facts.expiresMs ?? Infinity) <= untilMs)
-    if (signal.aborted || !(await Promise.all(due.map((entry) => unflag(engine, entry)))).includes(true)) break
+    if (signal.aborted || !(await Promise.all(due.map((entry) => unflag(engine, entry, untilMs)))).includes(true)) break
     hasChanged = true
   }
   return hasChanged
 }
 
 /** False if the run has changed since it was read. */
-async function unflag(engine: Engine, entry: RunEntry): Promise<boolean> {
+async function unflag(engine: Engine, entry: RunEntry, untilMs: number): Promise<boolean> {
   const [run] = await readableOrSetAside(engine, [entry])
   if (run === undefined) return true
   if (run.row.trigger !== undefined) await forgetTrigger(engine, run, run.row.trigger)
-  const put = { facts: { ...entry.facts, flag: undefined }, details: entry.details }
+  const isNeeded = await isNeededByParent(engine, run)
+  const later = isNeeded ? { expiresMs: untilMs + askParentEveryMs } : { flag: undefined }
+  const put = { facts: { ...entry.facts, ...later }, details: entry.details }
   try {
     return (await engine.transact(changeOfRun({ key: run.key, ifVersion: run.version, put }))).succeeded
   } catch (error) {
     if (!isCardumenError(error, 'disk-full')) throw error
-    return await removeRun(engine, run)
+    return !isNeeded && (await removeRun(engine, run))
   }
+}
+
+/** Whether the parent has yet to get the child's outcome, or waits for a retry that would continue the child. */
+async function isNeededByParent(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  if (row.parent === undefined || !mayStayForParent(row)) return false
+  const [named] = await readableRunsAt(engine, [row.parent.key])
+  const isSame = named !== undefined && runIdOf(named.row) === (row.parent.id ?? runIdOf(named.row))
+  const parent = isSame ? named : await movedParentOf(engine, row)
+  if (parent === undefined) return false
+  const { state, endedAs } = parent.row
+  if (hasEnded(state)) return isKeptFailure(parent.row) || (await isNeededByParent(engine, parent))
+  if (state.kind === 'stopped' || endedAs !== undefined) return true
+  return (await readPart(engine, parent.key, inboxPrefix + outcomeIdOf(key))) !== undefined
 }
 
 async function sweepReplaced(member: Sweeper, untilMs: number): Promise<void> {

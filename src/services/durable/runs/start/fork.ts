@@ -6,13 +6,15 @@
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import { warn } from '../../../../base/option-checks.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
 import type { Recorded } from '../../journal/retried-records.ts'
 import { warningCode, warningText } from '../../journal/objection-rules.ts'
 import { JournalView } from '../../journal/journal-view.ts'
-import { changeOfRun, firstRow, reservedRow, startOf, together, writeOf } from '../state/run-transactions.ts'
+import { changeOfRun, firstRow, reservedRow, startOf, together, updateOf, writeOf } from '../state/run-transactions.ts'
 import { appended } from '../decide/owner-decisions.ts'
+import { isKeptFailure, isSameFailure } from '../state/kept-failures.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import type { MessageParts } from '../wait/inbox-messages.ts'
@@ -67,10 +69,22 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (fork.input === undefined) await guard.write(() => versions.adopt(source.row.module))
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
     if (!(await copy(parts, fork, source, entries, undos, guard))) continue
+    await releaseFailure(engine, source, guard)
     if (undos.doubt !== undefined) warn(warningCode, warningText(key, undos.doubt))
     const handlerWarning = await warningOfHandlers(engine, source)
     if (handlerWarning !== undefined) warn(lateHandlerCode, handlerWarning)
     return { isNew: true, runId: startId }
+  }
+}
+
+/** The fork has dealt with the failure of its source, which may now expire. If this is not reached, the source only stays. */
+async function releaseFailure(engine: Engine, source: StoredRun, guard: WriteGuard): Promise<void> {
+  if (!isKeptFailure(source.row)) return
+  for (;;) {
+    const run = await readRun(engine, source.key)
+    if (run === undefined || !isSameFailure(source.row, run.row) || !isKeptFailure(run.row)) return
+    const failures = { count: 0, error: undefined, ...run.row.failures, isForked: true } as const
+    if ((await guard.transact(updateOf(run, { failures }))).succeeded) return
   }
 }
 

@@ -10,7 +10,8 @@ import type { ModuleFactory } from '../../../../simulator/running/virtual-worker
 import type { System } from '../../../system.ts'
 import type { ChildOptions, Step, StepOptions } from '../../replay/step.ts'
 import { sweepEveryMs } from '../end/retention.ts'
-import { existingRun } from '../state/rows.ts'
+import { existingRun, hasEnded, readableRunsOf } from '../state/rows.ts'
+import { updateOf } from '../state/run-transactions.ts'
 
 const queue = '/queues/q'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
@@ -27,6 +28,12 @@ function moduleOf(log: string[]): ModuleFactory {
       log.push(signal?.aborted === true ? 'aborted' : 'end')
     }
     const wait = (ms: number): Promise<void> => work(ms, jobSignal())
+    const nested = async (depth: number): Promise<void> => {
+      const step = currentStep()
+      await step('prepare', () => log.push(`prepare ${depth}`))
+      if (depth > 0) await step.call('child', nested, depth - 1)
+      else await step('pay', () => assert(log.includes('fixed')))
+    }
     return {
       wait,
       deaf: (ms: number) => work(ms, undefined),
@@ -47,13 +54,18 @@ function moduleOf(log: string[]): ModuleFactory {
         const step = currentStep()
         for (let round = 0; round < rounds; round++) await step.sleep('pause', round === 0 ? 2_000 : 30)
       },
+      nested,
+      tolerant: () =>
+        currentStep()
+          .call('child', nested, 0)
+          .catch(() => 'caught'),
       parent: ({ ms, ...options }: ChildOptions & { ms: number }) =>
         currentStep().with(options).call('child', wait, ms),
     }
   }
 }
 
-type Name = 'wait' | 'deaf' | 'echo' | 'saga' | 'patient' | 'parent'
+type Name = 'wait' | 'deaf' | 'echo' | 'saga' | 'patient' | 'parent' | 'nested' | 'tolerant'
 
 function stageOf(world: World, system: System, log: string[]) {
   const jobs = system.import<Record<Name, (input: unknown) => unknown>>('file:///work.ts')
@@ -125,6 +137,56 @@ describe('attemptTimeoutMs', () => {
     mock.restore()
     assert.equal(mock.callCount(), 1)
     assert.match(String(mock.calls[0]?.arguments[0]), /^echo: timeoutMs.*attemptTimeoutMs/)
+  })
+})
+
+describe('a failure after eight days', () => {
+  const weekMs = 7 * 86_400_000
+  /** Moves the end of every run into the past, and resolves to the keys that the next sweeps leave. */
+  async function afterEightDays({ world, system }: ReturnType<typeof stageOf>): Promise<string[]> {
+    const { engine } = system.internals.member
+    const all = async () => readableRunsOf(await engine.runs.find({}, { by: 'key', runsMax: 99 }))
+    for (const run of await all()) {
+      const { state } = run.row
+      if (hasEnded(state))
+        await engine.transact(updateOf(run, { state: { ...state, atMs: state.atMs - weekMs - 86_400_000 } }))
+    }
+    await world.sleep(3 * sweepEveryMs)
+    return (await all()).map(({ key }) => key)
+  }
+
+  play('stays, unless it has a retention or was dealt with', async (stage) => {
+    const { jobs, system } = stage
+    const retentions = { plain: undefined, other: { done: 0 }, stated: weekMs, named: { failed: weekMs } }
+    for (const [key, retentionMs] of Object.entries(retentions))
+      await assert.rejects((await jobs.echo.with({ key, retentionMs }).start('bad')).result())
+    await (await jobs.tolerant.start(0)).result()
+    await (await jobs.patient.start(1)).cancel()
+    await assert.rejects((await jobs.nested.with({ key: 'forked' }).start(0)).result())
+    await assert.rejects((await system.runs.get('forked').fork('pay', { key: 'fork' })).result())
+    assert.deepEqual(await afterEightDays(stage), ['fork', 'other', 'plain'])
+  })
+
+  play('keeps the children that its retry continues, and frees its key', async (stage) => {
+    const { jobs, system, log } = stage
+    await assert.rejects((await jobs.nested.with({ key: 'order' }).start(2)).result())
+    assert.deepEqual(await afterEightDays(stage), ['order', 'order/child', 'order/child/child'])
+    assert((await jobs.echo.with({ key: 'order' }).start(1)).isNew)
+    const [moved] = await Array.fromAsync(system.runs.list({ prefix: 'order~' }))
+    const run = system.runs.get(moved?.key ?? assert.fail())
+    log.push('fixed')
+    await run.retry()
+    await run.result()
+    assert.deepEqual(log, ['prepare 2', 'prepare 1', 'prepare 0', 'fixed'])
+    assert.deepEqual(await afterEightDays(stage), [])
+  })
+
+  play('goes when a start asks to replace it', async (stage) => {
+    const echo = stage.jobs.echo.with({ key: 'order' })
+    await assert.rejects((await echo.start('bad')).result())
+    assert.deepEqual(await afterEightDays(stage), ['order'])
+    await (await echo.with({ replace: 'failed' }).start(1)).result()
+    assert.deepEqual(await afterEightDays(stage), [])
   })
 })
 

@@ -235,6 +235,8 @@ export interface RunRow extends RunSpec {
         readonly postponedUntilMs?: number
         /** The handler of the final failure was started. It is noted here because a retry of any release clears `failures`. */
         readonly isHandled?: true
+        /** The run was forked after its final failure. */
+        readonly isForked?: true
       }
     | undefined
   /** Stored before the first step begins, because a step has no record until it ends. With `declaresSteps`, the claim does that. */
@@ -285,7 +287,7 @@ export interface RunRow extends RunSpec {
   readonly seeksUndo?: boolean | undefined
   /** The run's former key, from which the keys of its steps follow (`../undos/move-aside.ts`). */
   readonly movedFrom?: string
-  /** The run has moved for its messages, and not only for its undos. So it may be retried. */
+  /** The run has moved for its messages or its failure, and not only for its undos. So it may be retried. */
   readonly keepsMessages?: true | undefined
   /** The run's journal is incomplete, as while a fork is copied. It can only be removed. */
   readonly isBeingRemoved?: true

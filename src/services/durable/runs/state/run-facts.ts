@@ -4,6 +4,7 @@ import type { RunFacts, RunPut } from '../../../../platform/run-store.ts'
 import { encodeRow } from '../../../../store/row-formats.ts'
 import { isSuspect } from './crash-counts.ts'
 import { failureTextOf, shortLine } from './run-failure-text.ts'
+import { isKeptFailure, mayStayForParent } from './kept-failures.ts'
 import { lenderOf } from './lenders.ts'
 import {
   hasEnded,
@@ -117,7 +118,7 @@ function factsOf(row: RunRow): RunFacts {
     lender: flag === undefined && !isFinished(state) ? lenderOf(row) : undefined,
     isExempt: job === row.job ? undefined : true,
     deadlineMs: unownedDeadlineOf(row),
-    expiresMs: hasEnded(state) && row.owedUndos === undefined ? ifFinite(state.atMs + row.retentionMs) : undefined,
+    expiresMs: expiresMsOf(row),
     pin: pinOf(row)?.version,
     tags: row.tags,
     flag,
@@ -160,10 +161,18 @@ function dueMsOf({ state, startedAtMs }: RunRow): number | undefined {
   return isFinished(state) ? undefined : (state.sinceMs ?? startedAtMs)
 }
 
-function flagOf({ state, trigger, owedUndos }: RunRow): RunFacts['flag'] {
+function expiresMsOf(row: RunRow): number | undefined {
+  const { state, owedUndos, retentionMs } = row
+  return hasEnded(state) && owedUndos === undefined && !isKeptFailure(row)
+    ? ifFinite(state.atMs + retentionMs)
+    : undefined
+}
+
+function flagOf(row: RunRow): RunFacts['flag'] {
+  const { state, trigger, owedUndos } = row
   if ('isMisfit' in state) return 'incompatible'
   if (owedUndos !== undefined) return 'owing'
-  return trigger !== undefined && hasEnded(state) ? 'triggered' : undefined
+  return (trigger !== undefined && hasEnded(state)) || mayStayForParent(row) ? 'triggered' : undefined
 }
 
 function failureOf({ state, failures }: RunRow): string | undefined {
