@@ -214,7 +214,7 @@ export const errorCodes = {
     'A step was reached outside of a durable run or inside another step, or an effect came too late for its commit.',
   // Catch the error, and find out in another step what happened.
   'step-interrupted': 'A step marked once was cut off; it may have taken effect, and does not run again.',
-  // Move random numbers, the time and all input and output into steps. A retry also gets this code if it would
+  // Move all input and output into steps. A retry also gets this code if it would
   // [build on an undone step](docs/guides/durable/retry.md#retry-a-cancelled-run).
   'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
   // Choose another key, reach that run with `system.runs.get`, or

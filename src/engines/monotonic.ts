@@ -6,11 +6,12 @@ import { readFileSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { attempt } from '../base/thrown.ts'
 import type { MachineClocks } from '../platform/system-time.ts'
+import { realDateMs } from '../os/own-reading.ts'
 
 /** On Bun and Deno, `hrtime` also counts from the start of the thread or process, so other members would end its leases. */
 const originMs = 'bun' in process.versions || 'deno' in process.versions ? uptimeMs() - hrtimeMs() : 0
 
-export const machineClocks: MachineClocks = { monotonicMs, dateMs: () => Date.now() }
+export const machineClocks: MachineClocks = { monotonicMs, dateMs: realDateMs }
 
 export function monotonicMs(): number {
   return originMs + hrtimeMs()

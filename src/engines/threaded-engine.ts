@@ -13,6 +13,7 @@ import { withRunMentions } from '../platform/run-mentions.ts'
 import type { EngineThread, News } from './engine-thread.ts'
 import { monotonicMs } from './monotonic.ts'
 import { SharedStandingWrite } from './standing-writes.ts'
+import { realDateMs } from '../os/own-reading.ts'
 
 /**
  * A deadline is two BigInt64 values. The first is in microseconds of the monotonic clock, and 0 once the lease has
@@ -232,7 +233,7 @@ export class HeldLease implements Lease {
     if (this.#isEnded) return 0
     const leftMs = Number(Atomics.load(this.#deadline, 0)) / 1_000 - monotonicMs()
     const wallMs = Number(Atomics.load(this.#deadline, 1))
-    return wallMs === 0 ? leftMs : Math.min(leftMs, wallMs - Date.now())
+    return wallMs === 0 ? leftMs : Math.min(leftMs, wallMs - realDateMs())
   }
 
   /** Also resolves if the lease has already ended. */

@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks'
 import type { Cancel, Clock } from '../platform/clock.ts'
 import { type Instant, instant } from '../base/identifiers.ts'
 import { outsideRequests } from './async-scope.ts'
+import { realDateMs } from './own-reading.ts'
 
 /** A power of two, so that adding whole milliseconds is exact. A rounding error would lengthen a deadline on the wire by 1 ms. */
 const ticksPerMs = 4_096
@@ -15,7 +16,7 @@ export const hostClock: Clock = {
   },
 
   wallMs(): number {
-    return Date.now()
+    return realDateMs()
   },
 
   after(delayMs: number, run: () => void, options?: { readonly background?: boolean }): Cancel {

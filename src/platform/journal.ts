@@ -105,11 +105,28 @@ export interface Patch {
   readonly nowMs?: number
 }
 
+/** A time, and how often in a row the function has read it. */
+export type TimeRecord<Time> = readonly [time: Time, count: number]
+
+/** What the function has read between one outcome and the next, in order. `after` is as for a step. */
+export interface StretchRecord {
+  readonly after: string
+  /** From `Date`. */
+  readonly times?: readonly TimeRecord<number>[]
+  /** From `Temporal.Now`, in nanoseconds. */
+  readonly instants?: readonly TimeRecord<string>[]
+  /** From `Math.random`. */
+  readonly numbers?: readonly number[]
+  readonly uuids?: readonly string[]
+}
+
 /** What every entry has. */
 export interface EntryBase {
   readonly atMs: number
   /** The answers of `step.patched` since the previous entry. */
   readonly patches?: readonly Patch[]
+  /** Each replaces any earlier record of its stretch. That may be the stretch that this entry begins. */
+  readonly readings?: readonly StretchRecord[]
   /**
    * The function's `progress`, once it has awaited something that is not a step. A replay lets the function get this
    * far before it applies the entry.
@@ -164,7 +181,7 @@ export type StepEntry = StepIdentity &
         /** The span of the execution that asked for the child. */
         readonly traceContext?: TraceContext
       }
-    /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. Attempt 0 stores `patches` or a postponement. */
+    /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. Attempt 0 stores `patches`, `readings` or a postponement. */
     | (AttemptEnd & {
         readonly kind: 'attempt'
         readonly untilMs: number

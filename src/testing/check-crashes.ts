@@ -11,6 +11,7 @@ import { checkOptionNames } from '../base/option-checks.ts'
 import { attempt, messageOf } from '../base/thrown.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { plain } from '../node/local/plain-value.ts'
+import type { ReplayThread } from '../services/durable/replay/replayer.ts'
 import { stepsOfJournal } from '../services/durable/runs/read/inspect.ts'
 import { currentRun, type Family } from './memory-run.ts'
 import { Mocks } from './mocks.ts'
@@ -32,7 +33,7 @@ export interface CrashOptions<Result = unknown> extends TestRunOptions {
   readonly during?: ((run: TestRun<Result>) => unknown) | undefined
   /** Called after each round. What it returns, such as the payments that were made, must be the same after every crash. */
   readonly observe?: (() => unknown) | undefined
-  /** Packages that may read the time and draw random numbers between steps, because no step depends on those values. */
+  /** Packages that may use `performance.now` or random bytes between steps, because no step depends on those values. */
   readonly trustedPackages?: readonly string[] | undefined
 }
 
@@ -62,6 +63,8 @@ export interface CrashReport {
 
 interface SharedByRounds extends Required<Pick<Family, 'earlierInputs'>> {
   readonly pinned: ReadonlyMap<string, unknown>
+  /** By the label of a run: the times and random values that it has read between its steps. */
+  readonly stretches: Map<string, ReplayThread['stretches']>
   readonly mocks: Mocks
   readonly startMs: number
 }
@@ -77,7 +80,7 @@ interface Round {
 
 /**
  * Runs a durable function again and again, with a crash before and after each step and before its end, also in its children.
- * Meanwhile it wraps `Math.random`, `Date`, `performance.now` and the random functions of `crypto`. A step that returns
+ * Meanwhile it wraps `performance.now` and the random functions of `crypto` that a run does not record. A step that returns
  * something new in each round still runs, but its first value is used in all rounds.
  * @throws CardumenError `run-diverged`, with the report as `cause`, if a round ends otherwise than without a crash, or
  * the code between steps is not deterministic.
@@ -110,14 +113,9 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
   const earlierInputs = new Map<string, Uint8Array>()
   // So `step.now` gives the same in every round.
   const startMs = now()
+  const shared: SharedByRounds = { pinned, stretches: new Map(), mocks, startMs, earlierInputs }
   const play = async (crash?: string): Promise<Round> => {
-    const round = await playRound(
-      target,
-      args,
-      options as CrashOptions,
-      { pinned, mocks, startMs, earlierInputs },
-      crash,
-    )
+    const round = await playRound(target, args, options as CrashOptions, shared, crash)
     if (isCardumenError(round.outcome.error, 'option-invalid')) throw round.outcome.error
     for (const run of round.run.runs)
       if (run.stepNames.size > 0) for (const text of unrecorded.get(run) ?? []) nondeterminism.add(text)
@@ -156,7 +154,7 @@ async function playRound(
   target: unknown,
   args: readonly unknown[] | undefined,
   options: CrashOptions,
-  { pinned, mocks, startMs, earlierInputs }: SharedByRounds,
+  { pinned, stretches, mocks, startMs, earlierInputs }: SharedByRounds,
   crash?: string,
 ): Promise<Round> {
   const bodies: Round['bodies'] = new Map()
@@ -174,9 +172,14 @@ async function playRound(
     mocks,
     earlierInputs,
     time: new TestTime(startMs),
+    stretchesOf: ({ label }) => stretches.getOrInsertComputed(label, () => new Map()),
     beforeEnd(run, end) {
       const id = run.label
-      if (run.journal.length === 0) onRan(id, run.key, end.kind === 'done' ? end.value : undefined)
+      if (run.journal.length === 0) {
+        onRan(id, run.key, end.kind === 'done' ? end.value : undefined)
+        // A function without steps records nothing, so it draws other values after a crash.
+        stretches.delete(id)
+      }
       if (isCrash(`before the end of ${id}`)) {
         run.crash(cutOff())
         return undefined
@@ -269,7 +272,7 @@ function failureOf(report: CrashReport): CardumenError {
       : ''
   const hint =
     nondeterminism.length > 0
-      ? 'Read the time with step.now(), move random numbers into steps, and get data out of a body by returning it.'
+      ? 'Read the time with Date.now(), draw random bytes in a step, and get data out of a body by returning it.'
       : "Pass the step's key to the other system as an idempotency key, or mark the step once. Reset your state in beforeEach."
   return new CardumenError('run-diverged', lines.join('\n'), { cause: report, hint: hint + trust })
 }

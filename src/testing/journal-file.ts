@@ -101,7 +101,8 @@ export function readJournalFile(path: string): SavedRun {
   return { key, module, functionName, attempt: count, ...start, ...carried, input, journal: entries }
 }
 
-function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches = [] }: Fields): boolean {
+function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches = [], readings = [] }: Fields): boolean {
+  if (!Array.isArray(readings) || !readings.every(isStretchRecord)) return false
   if (!Array.isArray(patches) || !patches.every((patch: Fields | null) => typeof patch?.['isOn'] === 'boolean'))
     return false
   if (kind === 'retried' || kind === 'cancelled') return true
@@ -111,4 +112,10 @@ function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches =
     typeof after === 'string' &&
     [occurrence, upTo].every((each) => Number.isSafeInteger(each) && Number(each) >= 0)
   )
+}
+
+function isStretchRecord(record: Fields | null): boolean {
+  const { after, times = [], instants = [], numbers = [], uuids = [] } = record ?? {}
+  if (typeof after !== 'string' || !Array.isArray(numbers) || !Array.isArray(uuids)) return false
+  return [times, instants].every((list) => Array.isArray(list) && list.every(Array.isArray))
 }

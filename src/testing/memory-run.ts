@@ -53,6 +53,7 @@ import type { Mocks } from './mocks.ts'
 import { RunningCode } from './running-code.ts'
 import type { TestTime } from './test-time.ts'
 import { type Executing, wrapExecution } from '../services/durable/replay/wrapped-execution.ts'
+import { realDateMs } from '../os/own-reading.ts'
 
 export type Target = (...args: readonly unknown[]) => unknown
 
@@ -70,6 +71,8 @@ export interface Family {
   standInOf?(this: void, name: string): () => unknown
   /** Calls the body of a step, or lets the run crash instead. */
   aroundBody?(run: MemoryRun, context: StepContext, body: () => unknown): unknown
+  /** What this run has read between its steps in earlier rounds. */
+  stretchesOf?(run: MemoryRun): ReplayThread['stretches']
   /** Returns true if the run is to crash as soon as this outcome is recorded. */
   crashesAfter?(key: string): boolean
   /** Returns the end that is to be recorded, or lets the run crash instead. */
@@ -332,7 +335,8 @@ export class MemoryRun {
       crypto: { randomBytes: (sizeBytes) => randomBytes(sizeBytes) },
       exportNameOf: (value) => this.#nameOf(value),
       exportNamed: (name) => this.#named.get(name),
-      dateMs: () => Date.now(),
+      dateMs: realDateMs,
+      stretches: this.#family.stretchesOf?.(this),
       mapBodyOf: (name) => this.#family.mocks.find(name),
       intercept: (identity, request) => {
         code.close()

@@ -8,13 +8,15 @@ import timers from 'node:timers'
 import { instant } from '../base/identifiers.ts'
 import { unobserved } from '../node/jobs/run-activities.ts'
 import type { Cancel, Clock } from '../platform/clock.ts'
+import { outsideSteps } from '../services/durable/replay/step.ts'
 
 const { setImmediate, setTimeout, clearTimeout } = timers
 
 const realDelayMsMax = 2 ** 31 - 1
 
+/** As on a worker, the turn does not belong to the function that has caused it. */
 function soon(run: () => void): void {
-  unobserved(() => setImmediate(run))
+  outsideSteps(() => unobserved(() => setImmediate(run)))
 }
 
 /** A real timer, which does not hold the time of a test. */

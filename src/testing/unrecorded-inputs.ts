@@ -1,6 +1,6 @@
 /**
- * Notices when code between steps reads the time or draws a random number. A replay would get another value, and that
- * need not show in its steps or its result.
+ * Notices when code between steps uses a clock or a source of chance that a run does not record. A replay would get another
+ * value, and that need not show in its steps or its result.
  */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
@@ -10,12 +10,10 @@ import { sharedByCopies, stepScopeKey } from '../services/durable/replay/step.ts
 
 type Source = readonly [owner: object, property: string, label: string]
 
-const temporalClocks = ['instant', 'zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO']
-
 const listeners = new Set<(text: string) => void>()
 let restore: (() => void)[] = []
 
-/** Calls the listener with each use, such as "Math.random() at file:///shop.ts:7:20", until it is disposed. */
+/** Calls the listener with each use, such as "performance.now() at file:///shop.ts:7:20", until it is disposed. */
 export function watchUnrecordedInputs(listener: (text: string) => void): Disposable {
   if (listeners.add(listener).size === 1) restore = sources().map(watch)
   syncBuiltinESMExports()
@@ -29,38 +27,30 @@ export function watchUnrecordedInputs(listener: (text: string) => void): Disposa
 
 function sources(): readonly Source[] {
   return [
-    [Math, 'random', 'Math.random()'],
-    [Date, 'now', 'Date.now()'],
-    [globalThis, 'Date', 'new Date()'],
-    ...temporalClocks.map((name): Source => [Temporal.Now, name, `Temporal.Now.${name}()`]),
     [performance, 'now', 'performance.now()'],
-    ...['randomUUID', 'getRandomValues'].map((name): Source => [crypto, name, `crypto.${name}()`]),
-    ...['randomUUID', 'randomBytes', 'randomInt'].map((name): Source => [nodeCrypto, name, `crypto.${name}()`]),
+    [crypto, 'getRandomValues', 'crypto.getRandomValues()'],
+    ...['randomUUIDv7', 'randomBytes', 'randomInt'].map((name): Source => [nodeCrypto, name, `crypto.${name}()`]),
   ]
 }
 
 function watch([owner, property, label]: Source): () => void {
   const own = Object.getOwnPropertyDescriptor(owner, property)
-  const handler: ProxyHandler<new (...args: unknown[]) => object> = {
+  const handler: ProxyHandler<() => unknown> = {
     apply(target, self, args) {
-      note(label, handler, 'apply')
+      note(label, handler)
       return Reflect.apply(target, self, args) as unknown
     },
-    construct(target, args, newTarget) {
-      if (args.length === 0) note(label, handler, 'construct')
-      return Reflect.construct(target, args, newTarget) as object
-    },
   }
-  const value = new Proxy(Reflect.get(owner, property) as new () => object, handler)
+  const value = new Proxy(Reflect.get(owner, property) as () => unknown, handler)
   Reflect.defineProperty(owner, property, { value, configurable: true, writable: true })
   return () =>
     void (own === undefined ? Reflect.deleteProperty(owner, property) : Reflect.defineProperty(owner, property, own))
 }
 
-function note(label: string, handler: object, trap: string): void {
+function note(label: string, handler: object): void {
   if (typeof sharedByCopies[stepScopeKey]?.getStore() !== 'function') return
   const trace: { stack?: string } = {}
-  Error.captureStackTrace(trace, Reflect.get(handler, trap) as () => void)
+  Error.captureStackTrace(trace, Reflect.get(handler, 'apply') as () => void)
   const caller = trace.stack?.split('\n')[1]?.trim() ?? ''
   if (!/\bnode:/.test(caller) && !isOwn(caller)) for (const listener of listeners) listener(`${label} ${caller}`)
 }

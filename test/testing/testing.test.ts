@@ -1,6 +1,6 @@
 /** `cardumen/testing`, as the test of a user's function uses it. */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
+import { randomInt, randomUUID } from 'node:crypto'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { describe, it } from 'node:test'
@@ -254,43 +254,10 @@ describe('a check with crashes', () => {
   })
 
   let calls = 0
+  const use = (value: number) => step('use', () => value)
   const unsteady: readonly (readonly [string, () => Promise<unknown>, RegExp])[] = [
-    [
-      'draws a number',
-      () =>
-        step(
-          'use',
-          (
-            (id) => () =>
-              id
-          )(Math.random()),
-        ),
-      /^Math.random\(\) at .*testing.test/,
-    ],
-    [
-      'reads the time',
-      () =>
-        step(
-          'use',
-          (
-            (at) => () =>
-              at
-          )(new Date()),
-        ),
-      /^new Date\(\) at /,
-    ],
-    [
-      'draws an id',
-      () =>
-        step(
-          'use',
-          (
-            (id) => () =>
-              id
-          )(randomUUID()),
-        ),
-      /^crypto.randomUUID\(\) at /,
-    ],
+    ['draws a whole number', () => use(randomInt(9)), /^crypto.randomInt\(\) at .*testing.test/],
+    ['reads the monotonic clock', () => use(performance.now()), /^performance.now\(\) at /],
     ['asks for other steps', () => step(`call ${calls++}`, () => 1), /now asks for step "call \d+" instead/],
     [
       'assigns in a body',
@@ -304,9 +271,9 @@ describe('a check with crashes', () => {
   ]
   for (const [what, target, expected] of unsteady)
     it(`finds code between steps that ${what}`, async () => {
-      const { random } = Math
+      const before = randomInt
       assert.match((await reportOf(checkCrashes(target))).nondeterminism[0] ?? '', expected)
-      assert.equal(Math.random, random)
+      assert.equal(randomInt, before)
     })
 })
 
@@ -370,11 +337,11 @@ describe('the controls in a test', () => {
   })
 })
 
-it('checkCrashes lets only a trusted package draw numbers between steps, and only if they change nothing', async () => {
+it('checkCrashes lets only a trusted package use an unrecorded clock between steps, and only if that changes nothing', async () => {
   using project = temporaryFolder()
   const folder = `${project.path}/node_modules/outer/node_modules/@scope/ids`
   await mkdir(folder, { recursive: true })
-  await writeFile(`${folder}/index.js`, 'module.exports = () => Math.random()')
+  await writeFile(`${folder}/index.js`, 'module.exports = () => performance.now()')
   const draw = createRequire(import.meta.url)(folder) as () => number
   const afterStep = (use: () => unknown) => () => step('work', () => 1).then(use)
   const harmless = afterStep(() => void draw())
@@ -384,7 +351,7 @@ it('checkCrashes lets only a trusted package draw numbers between steps, and onl
   await assert.rejects(checkCrashes(harmless, [], { trustedPackages: ['outer'] }), {
     hint: /trustedPackages: \[ '@scope\/ids' \]/,
   })
-  for (const use of [draw, () => void Math.random()])
+  for (const use of [draw, () => void performance.now()])
     await assert.rejects(checkCrashes(afterStep(use), [], trusting), { code: 'run-diverged' })
   await assert.rejects(checkCrashes(harmless, [], { trustedPackages: 'ai' as never }), { code: 'option-invalid' })
 })

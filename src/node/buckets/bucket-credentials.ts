@@ -10,6 +10,7 @@ import { attempt, messageOf } from '../../base/thrown.ts'
 import { readCredentialFile } from '../../os/text-decoding.ts'
 import { awsEndpoint } from './bucket-address.ts'
 import { elementOf, exchange, type Request } from './bucket-exchange.ts'
+import { realDateMs } from '../../os/own-reading.ts'
 
 /** Temporary credentials are replaced this long before they expire. */
 const renewalMs = 300_000
@@ -52,9 +53,9 @@ export function credentialsFrom(
     known = await load(variables, region, { signal, isRetried: false })
   }
   return async (refused) => {
-    if (known === undefined || known === refused || known.expiresMs <= Date.now()) return await loading.get()
-    if (known.expiresMs - Date.now() < renewalMs && Math.abs(Date.now() - renewedMs) >= renewalPauseMs) {
-      renewedMs = Date.now()
+    if (known === undefined || known === refused || known.expiresMs <= realDateMs()) return await loading.get()
+    if (known.expiresMs - realDateMs() < renewalMs && Math.abs(realDateMs() - renewedMs) >= renewalPauseMs) {
+      renewedMs = realDateMs()
       const waitMs = Math.min(renewalWaitMs, (known.expiresMs - renewedMs) / 2)
       await Promise.race([
         renew().catch(recoverWith(undefined, 'store-failed', 'cancelled', 'timed-out', 'option-invalid')),

@@ -1,6 +1,7 @@
 /** AWS Signature Version 4, for requests to S3. It is shorter than the options of a library that has it. */
 import { createHmac, hash } from 'node:crypto'
 import type { Credentials } from './bucket-credentials.ts'
+import { realDateMs } from '../../os/own-reading.ts'
 
 interface Unsigned {
   readonly method: string
@@ -26,7 +27,7 @@ export function queryOf(parameters: Readonly<Record<string, string>>): string {
 /** The headers that authenticate a request. */
 export function signedHeaders(request: Unsigned, credentials: Credentials): Record<string, string> {
   const { method, url, bodyDigest, bodyMd5, region } = request
-  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '')
+  const time = new Date(realDateMs()).toISOString().replace(/[-:]|\.\d+/g, '')
   // In the order of their names.
   const headers = {
     ...(bodyMd5 !== undefined && { 'content-md5': bodyMd5 }),

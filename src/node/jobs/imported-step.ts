@@ -27,7 +27,9 @@ import { activityHost } from './run-activities.ts'
 import { log } from './emit-and-log.ts'
 import { interceptRejections } from './run-rejections.ts'
 
-const scope = (sharedByCopies[stepScopeKey] ??= new QuickStorage<Step | BodyScope>()) as QuickStorage<Step | BodyScope>
+type Scope = QuickStorage<Step | BodyScope | undefined>
+
+const scope = (sharedByCopies[stepScopeKey] ??= new QuickStorage<Step | BodyScope | undefined>()) as Scope
 sharedByCopies[interceptRejectionsKey] ??= interceptRejections
 sharedByCopies[activityHostKey] ??= activityHost
 

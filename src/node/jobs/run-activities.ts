@@ -14,6 +14,7 @@ import {
   awakeMsMax,
 } from '../../services/durable/replay/activities.ts'
 import { type ActivityHost, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
+import { replayGlobals } from './replayed-globals.ts'
 
 /** The fields of Node's resources that tell whether they have ended. A `destroy` hook would cost every resource a weak handle. */
 interface Resource {
@@ -32,6 +33,7 @@ let isFollowingRequests = false
 
 export const activityHost: ActivityHost = {
   observe() {
+    replayGlobals()
     if (isObserving) return
     isObserving = true
     enableHook({ init: onResource })

@@ -7,6 +7,7 @@ import { silentStatement } from './postgres-failure.ts'
 import { type CallValue, type Result, RoutineCall } from './routine-call.ts'
 import { queryWithPath } from './search-path.ts'
 import { UntracedClient } from './untraced.ts'
+import { realDateMs } from '../../../os/own-reading.ts'
 
 /** A placeholder among a statement's values, for the process id that the connection received at its login. */
 export const ownPid: unique symbol = Symbol('own pid')
@@ -81,7 +82,7 @@ export class NamedClient extends UntracedClient {
 
   /** The wall clock shows a suspension of the machine. */
   unusedMsAt(nowMs: number): number {
-    return Math.max(nowMs - this.#usedMs, Date.now() - this.#usedWallMs)
+    return Math.max(nowMs - this.#usedMs, realDateMs() - this.#usedWallMs)
   }
 
   isStaleAt(nowMs: number): boolean {
@@ -161,7 +162,7 @@ export class NamedClient extends UntracedClient {
 
   #onUsed(nowMs: number): void {
     this.#usedMs = nowMs
-    this.#usedWallMs = Date.now()
+    this.#usedWallMs = realDateMs()
   }
 
   #checkIn(ms: number): void {

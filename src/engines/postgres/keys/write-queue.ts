@@ -36,6 +36,7 @@ import { answersKeptMs } from '../runs/versions-sql.ts'
 import type { Row, StoredSystem } from '../system/stored-system.ts'
 import { Answer, byteas, indexed } from '../system/binary-values.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql, writeWithinSql } from './write-request.ts'
+import { realDateMs } from '../../../os/own-reading.ts'
 
 export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,null)'
 
@@ -232,12 +233,12 @@ export class WriteQueue {
   #call(sql: string, parameters: readonly unknown[]): Promise<Row> {
     const number = ++this.#requestCount
     const { seenVersion } = this.#system
-    const sentWallMs = Date.now()
+    const sentWallMs = realDateMs()
     const sentMs = monotonicMs()
     return this.#system.call(this.#database, sql, (isRepeat) => {
       // See "attempt" in `key-write-sql.ts`.
       let attempt = this.#isEarlierOpen ? 1 : 0
-      if (isRepeat) attempt = Math.max(monotonicMs() - sentMs, Date.now() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
+      if (isRepeat) attempt = Math.max(monotonicMs() - sentMs, realDateMs() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
       const own: unknown[] = [this.writer, number, attempt, seenVersion, this.#wakeTurn]
       return own.concat(parameters)
     })

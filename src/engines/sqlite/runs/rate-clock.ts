@@ -5,6 +5,7 @@
 import { ownIdentity } from '../../../os/process-life.ts'
 import { monotonicMs } from '../../monotonic.ts'
 import type { Queries } from './run-queries.ts'
+import { realDateMs } from '../../../os/own-reading.ts'
 
 const sql = {
   read: 'SELECT clock_ms, monotonic_ms, wall_ms, boot_id FROM run_clock',
@@ -25,7 +26,7 @@ export interface ClockReading {
 export function readRateClock(queries: Queries): ClockReading {
   ownBootId ??= ownIdentity().bootId
   const row = queries.row<[number, number, number, string]>(sql.read)
-  const now = { monotonicMs: Math.floor(monotonicMs()), wallMs: Date.now(), bootId: ownBootId }
+  const now = { monotonicMs: Math.floor(monotonicMs()), wallMs: realDateMs(), bootId: ownBootId }
   if (row === undefined) return { ...now, clockMs: now.wallMs, isAfterRestart: false }
   const [clockMs, lastMonotonicMs, lastWallMs, bootId] = row
   // Only Linux names its boots. Elsewhere, a restart that goes unnoticed can delay a start, but not hasten it.

@@ -32,6 +32,7 @@ import { RunTable } from './sqlite-run-table.ts'
 import { chooseInTables } from './table-choice.ts'
 import { removeAbsentWorkers } from './waiting-workers.ts'
 import type { ClaimEnd } from './worker-waits.ts'
+import { realDateMs } from '../../../os/own-reading.ts'
 
 const sweepEveryMs = 10_000
 const sweptRowsMax = 1_024
@@ -102,7 +103,7 @@ export class RunWriter {
       case 'remove-expired':
         return this.#removeExpired(request.untilMs, request.runsMax)
       case 'follow':
-        follow(this.#queries, request.queue, this.#store.advance(), Date.now())
+        follow(this.#queries, request.queue, this.#store.advance(), realDateMs())
         return this.#store.revision
     }
   }

@@ -32,6 +32,7 @@ import { readAllParts, readEntry, readLatestVersion, readParts } from './run-row
 import type { RunWaits } from './sqlite-run-waits.ts'
 import type { ClaimResult } from './run-writer.ts'
 import { countRuns, findIds } from './sqlite-run-search.ts'
+import { realDateMs } from '../../../os/own-reading.ts'
 
 export class SqliteRunStore implements RunStore {
   readonly #reader: Reader
@@ -57,7 +58,7 @@ export class SqliteRunStore implements RunStore {
   }
 
   read(keys: readonly string[]): Promise<readonly RunEntry[]> {
-    return this.#query((queries) => entriesAt(queries, keys, Date.now()))
+    return this.#query((queries) => entriesAt(queries, keys, realDateMs()))
   }
 
   parts(key: string, range: PartRange): Promise<readonly RunPart[]> {
@@ -69,12 +70,12 @@ export class SqliteRunStore implements RunStore {
   }
 
   find(filter: RunSelector, page: RunPage): Promise<readonly RunEntry[]> {
-    const nowMs = Date.now()
+    const nowMs = realDateMs()
     return this.#query((queries) => entriesAt(queries, findIds(queries, filter, page, nowMs), nowMs))
   }
 
   count(filter: RunSelector, by: readonly CountedFact[], runsMax: number = Infinity): Promise<readonly RunCount[]> {
-    return this.#query((queries) => countRuns(queries, filter, by, runsMax, Date.now()))
+    return this.#query((queries) => countRuns(queries, filter, by, runsMax, realDateMs()))
   }
 
   searchBytes(table: SearchedTable, needles: readonly Uint8Array[], from?: SearchPosition): Promise<SearchedPiece> {
@@ -91,7 +92,7 @@ export class SqliteRunStore implements RunStore {
 
   queues(ids: readonly string[]): Promise<readonly QueueSettings[]> {
     return this.#query((queries) =>
-      ids.map((id) => settingsOf(id, readQueueState(queries, id), readAllGroupLimits(queries, id), Date.now())),
+      ids.map((id) => settingsOf(id, readQueueState(queries, id), readAllGroupLimits(queries, id), realDateMs())),
     )
   }
 
@@ -102,7 +103,7 @@ export class SqliteRunStore implements RunStore {
   async endings(queue: string, cursor?: number): ReturnType<RunStore['endings']> {
     this.#checkOpen()
     // Nothing is awaited first, so the cursor is from before all later writes of this engine object.
-    const needsWrite = this.#reader.query((queries) => needsFollowing(queries, queue, Date.now()))
+    const needsWrite = this.#reader.query((queries) => needsFollowing(queries, queue, realDateMs()))
     const followedAt = needsWrite ? await this.#ask<number>({ kind: 'follow', queue }) : undefined
     if (cursor === undefined) return { endings: [], cursor: followedAt ?? (await this.latestVersion()) }
     return this.#query((queries) => readEndings(queries, queue, cursor, readLatestVersion(queries)))

@@ -10,6 +10,7 @@ import { bytesParameter, type Queries } from './run-queries.ts'
 import { leaveParts, RemovalPiece, removeParts } from './removal-piece.ts'
 import { columnOf, flagOfLender, keepsSlotIn, readRun, readVersion, type StoredRun, valuesOf } from './run-rows.ts'
 import { WaitingWorkers } from './waiting-workers.ts'
+import { realDateMs } from '../../../os/own-reading.ts'
 
 const factColumns = Object.values(columnOf)
 // With OR FAIL, SQLite needs no journal to undo half a statement. After any error the whole commit is undone.
@@ -178,7 +179,7 @@ export class RunTable implements RunTransactionTable {
     const { state, queue, atMs, deadlineMs } = after
     if (deadlineMs !== undefined) this.topics.add(deadlineTopic)
     if (state === before?.state || !isFinished(state)) return
-    if (recordEnding(queries, queue, { key, state, atMs }, this.version, Date.now()))
+    if (recordEnding(queries, queue, { key, state, atMs }, this.version, realDateMs()))
       this.topics.add(topicOf('ending', queue))
   }
 

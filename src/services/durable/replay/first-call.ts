@@ -13,6 +13,7 @@ import { callWithInput, type DurableFunction, type Returned } from './function-c
 import { isPinned } from './function-flags.ts'
 import { OutputWriter } from './output-writer.ts'
 import { wrapRaces } from './races.ts'
+import { Readings } from './function-readings.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
 import { inSharedTurn } from './shared-turn.ts'
 import { type Step, type StepContext, stepOutputKey, type StepWrapper } from './step.ts'
@@ -48,6 +49,7 @@ class FirstCall implements ThreadExecution {
   #activities: Activities<undefined> | undefined
   /** Likewise for writes. */
   #writes: Set<string> | undefined
+  #readings: Readings | undefined
   #output: OutputWriter | undefined
   #isEnded = false
 
@@ -75,6 +77,12 @@ class FirstCall implements ThreadExecution {
 
   get wrapStep(): StepWrapper | undefined {
     return this.#thread.wrapStep
+  }
+
+  /** They stay in memory, unless the function takes a step. */
+  get readings(): Readings | undefined {
+    if (this.#replayer !== undefined) return this.#replayer.readings
+    return this.#isEnded ? undefined : (this.#readings ??= new Readings())
   }
 
   onWrite(name: string): void {
@@ -151,6 +159,7 @@ class FirstCall implements ThreadExecution {
     for (const { activity } of this.#activities?.open() ?? []) this.onActivity(activity)
     if (this.#called !== undefined) replayer.onCalled(this.#called, this.#timer)
     for (const name of this.#writes ?? []) replayer.onWrite(name)
+    if (this.#readings !== undefined) replayer.adoptReadings(this.#readings)
     if (this.#output !== undefined) replayer.adoptOutput(this.#output)
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)
     return replayer

@@ -4,8 +4,11 @@
 import type { Entry, Patch, StepIdentity, UndoNote } from '../../../platform/journal.ts'
 import type { FromReplayer } from '../../../platform/execution-messages.ts'
 import { concernsUndo, UndoLedger } from '../journal/undo-ledger.ts'
+import type { Stretch } from './stretch.ts'
 
 const entryBytes = 200
+/** A replay may have read new values in any number of stretches. The older ones go with later entries. */
+const stretchesPerEntryMax = 16
 
 export class JournalWriter {
   /** The number of entries in the journal, and how many of them are durable. */
@@ -15,7 +18,7 @@ export class JournalWriter {
   recordCount = 0
   /** Created by the first entry that concerns an undo. */
   ledger: UndoLedger | undefined
-  /** No body begins before this many are durable: it may rely on a child, and its key on the answer of a patch. */
+  /** No body begins before this many are durable: it may rely on a child, a reading or the answer of a patch. */
   barrier = 0
   /** While this is set, it has the whole journal, for rehearsals. */
   kept: Entry[] | undefined = []
@@ -31,6 +34,8 @@ export class JournalWriter {
   /** Likewise, the steps with an undo that have succeeded while another attempt still ran. */
   unanswered: Record<string, boolean> | undefined
   #newlyUnanswered: Entry['unanswered']
+  /** The stretches whose values the next entries take with them, oldest first. */
+  #stretches: Stretch[] | undefined
   readonly #send: (message: FromReplayer) => void
   readonly #unsent: Entry[] = []
 
@@ -45,14 +50,39 @@ export class JournalWriter {
     this.durableLength = this.length
   }
 
-  append(entry: Entry): void {
+  /** Whether the function has read values that no entry has yet. */
+  get hasReadings(): boolean {
+    return this.#stretches !== undefined
+  }
+
+  /** The outcome that begins a stretch has usually not been sent yet, so its values need no commit of their own. */
+  addReadings(stretches: Iterable<Stretch>): void {
+    this.#stretches = [...new Set([...(this.#stretches ?? []), ...stretches])]
+    const last = this.#unsent.at(-1)
+    if (last === undefined || last.readings !== undefined) return
+    const amended = this.#withReadings(last)
+    this.#unsent[this.#unsent.length - 1] = amended
+    if (this.kept !== undefined) this.kept[this.kept.length - 1] = amended
+    this.sizeBytes += bytesOf(amended) - bytesOf(last)
+    this.barrier = Math.max(this.barrier, this.length)
+  }
+
+  #withReadings(entry: Entry): Entry {
+    if (this.#stretches === undefined) return entry
+    const readings = this.#stretches.splice(-stretchesPerEntryMax).map(({ record }) => record)
+    if (this.#stretches.length === 0) this.#stretches = undefined
+    return { ...entry, readings }
+  }
+
+  append(given: Entry): void {
+    const entry = given.kind === 'threw' ? given : this.#withReadings(given)
     const placed = this.reached === undefined ? entry : { ...entry, reached: this.reached }
     const whole = this.patches === undefined ? placed : { ...placed, patches: this.patches }
     const noted = this.#newlyDiscarded === undefined ? whole : { ...whole, discarded: this.#newlyDiscarded }
     this.#push(this.#newlyUnanswered === undefined ? noted : { ...noted, unanswered: this.#newlyUnanswered })
     this.#newlyUnanswered = undefined
     this.#newlyDiscarded = undefined
-    if (entry.kind === 'child' || this.patches !== undefined) this.barrier = this.length
+    if (entry.kind === 'child' || (this.patches ?? entry.readings) !== undefined) this.barrier = this.length
     this.patches = undefined
   }
 
@@ -108,5 +138,6 @@ export class JournalWriter {
 }
 
 function bytesOf(entry: Entry): number {
-  return entryBytes + ('value' in entry ? entry.value.length : 0)
+  const readingsBytes = entry.readings === undefined ? 0 : JSON.stringify(entry.readings).length
+  return entryBytes + readingsBytes + ('value' in entry ? entry.value.length : 0)
 }

@@ -510,7 +510,8 @@ export class LiveSteps {
     this.#announce(step, nowMs)
     if (request.once) this.#begin(step, nowMs, Infinity)
     const { writer } = this.#context
-    if (step.latest === undefined && writer.patches?.some((patch) => patch.isOn || 'nowMs' in patch) === true)
+    const mayRelyOnPatch = writer.patches?.some((patch) => patch.isOn || 'nowMs' in patch) === true
+    if (step.latest === undefined && (mayRelyOnPatch || writer.hasReadings))
       this.#record(step, { kind: 'attempt', atMs: nowMs, attempt: 0, untilMs: 0, value: encode(undefined) })
     if (Math.max(step.needsLength, writer.barrier) <= writer.durableLength)
       void this.#attempt(step, request, failures + 1)

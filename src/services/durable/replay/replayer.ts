@@ -74,6 +74,7 @@ import { isCleanup, isShielded, isUncancellable, messagesOf, type PendingSteps }
 import { isPinned } from './function-flags.ts'
 import { cleanupOf, hasFailed, remarkOf, type Settling } from './phase.ts'
 import { mayHaveLost } from './races.ts'
+import { Readings } from './function-readings.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
 import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
 import { mismatchText, unfinishedOf } from './run-ends.ts'
@@ -82,6 +83,7 @@ import { Residency } from './residency.ts'
 import { StepErrors } from './step-errors.ts'
 import { labelOf, listOf } from './step-requests.ts'
 import type { Step, StepContext, StepWrapper } from './step.ts'
+import type { Stretch } from './stretch.ts'
 import { Turns } from './replay-timer.ts'
 import { undoDepth } from './offered-undos.ts'
 import type { WarmRuns } from './warm-runs.ts'
@@ -100,6 +102,8 @@ export interface ReplayThread extends CallThread {
   readonly traceContext?: TraceContext | undefined
   /** The time that `Date` shows the function, if it differs from `clock`. A test skips time only on `clock`. */
   readonly dateMs?: () => number
+  /** Lets a test that repeats a run give its function the same times and random values in each round. */
+  readonly stretches?: Map<string, Stretch> | undefined
   /** An urgent message must leave now, because a body that may never return follows. */
   /** Wraps the call of the function in a rehearsal, for a thread that has to know the rehearsal's `step`. */
   rehearse?(step: Step, call: () => void): void
@@ -128,6 +132,7 @@ export class Replayer {
   /** Set once the function has been called. */
   #target: DurableFunction | undefined
   #patches: Patches | undefined
+  #readings: Readings
   /** The answer of `step.now` between steps. It follows the recorded times, so a replay gives the same. */
   #nowMs: number | undefined
   /** Whether the function has got an outcome that is newer than all records. */
@@ -193,6 +198,7 @@ export class Replayer {
     this.#thread = thread
     this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     this.#writer = new JournalWriter(send)
+    this.#readings = new Readings(thread.stretches)
     this.#errors = new StepErrors(thread)
     this.#turns = new Turns(
       thread.clock,
@@ -246,6 +252,16 @@ export class Replayer {
     this.#call.onWrite(name)
   }
 
+  /** Undefined after the execution, for the timers and listeners that the function has left behind. */
+  get readings(): Readings | undefined {
+    return this.#turns.isStopped ? undefined : this.#readings
+  }
+
+  /** Call this if the function has read values before it had a replayer. */
+  adoptReadings(readings: Readings): void {
+    this.#readings = readings
+  }
+
   /** Call this after `onCalled`, if the function has output already. */
   adoptOutput(output: OutputWriter): void {
     output.moveTo(this.#outputContext())
@@ -270,6 +286,7 @@ export class Replayer {
     if (history.journal.length > 0) {
       this.#isPastRecords = false
       this.#match = new RecordMatch(history.code, this.#recorded, this.#call.locations)
+      this.#readings.inherit(history.journal, this.#target === undefined ? this.#recorded.next?.atMs : undefined)
       if (history.journal.some((entry) => entry.patches !== undefined))
         (this.#patches ??= new Patches(this.#writer)).inherit(history.journal)
     }
@@ -511,6 +528,7 @@ export class Replayer {
     const { plainAwaits, scopes, progress, staleStep } = this.#call
     if (staleStep !== undefined && (this.#requested ?? this.#thread.standIns) === undefined)
       return this.#stopAt(staleStep)
+    this.#recordReadings()
     const { next } = this.#recorded
     plainAwaits.look()
     if (plainAwaits.hasSeenAny) this.#writer.reached = progress
@@ -524,6 +542,13 @@ export class Replayer {
     this.#report(isBehind && plainAwaits.isOverdue ? plainAwaits.problem : this.#pending.problem)
     if (isBehind) return this.#residency.isDraining ? this.#suspend(0) : plainAwaits.watch()
     this.#afterReplay()
+  }
+
+  /** What the function has read on its way to its end is not recorded. So another attempt sees that time has passed. */
+  #recordReadings(): void {
+    if (this.#pending.size === 0 || this.#isFinished) return
+    const changed = this.#readings.takeChanged()
+    if (changed !== undefined) this.#writer.addReadings(changed)
   }
 
   /** No record is left for the pending steps. Concludes the run if nothing more is expected of its function. */
@@ -793,7 +818,13 @@ export class Replayer {
   #settle(step: PendingStep, outcome: Outcome): void {
     this.#match?.onOutcome(step.id, this.#position !== undefined)
     this.#advanceClock(outcome.atMs)
+    this.#beginStretch(step.id, outcome.atMs, outcome.isInserted === true ? step.location.after : undefined)
     this.#call.settle(step, outcome)
+  }
+
+  #beginStretch(id: string, atMs: number, insertedAfter?: string): void {
+    const passedAtMs = this.#recorded.next === undefined ? undefined : atMs
+    this.#readings.onOutcome(id, { isReplayed: this.#position === undefined, passedAtMs, insertedAfter })
   }
 
   #cancelIfAsked(): boolean {
@@ -822,6 +853,7 @@ export class Replayer {
 
   #rejectPending(reason: CancelReason, awaits: AwaitedBodies | undefined, atMs: number): void {
     this.#advanceClock(atMs)
+    this.#beginStretch(cancellationId, atMs)
     this.#cancelReason = reason
     const error = cancellationOf(this.#history.key, reason, undefined, this.#exceeded)
     this.#beginCleanup(Array.from(this.#pending.values(), ({ identity }) => identity.name))

@@ -91,7 +91,7 @@ export function stricterSchemaText(key: string, refusal: Error): string {
 }
 
 export function divergenceOf(problem: string): CardumenError {
-  const hint = 'Move random numbers, the time and all input and output into steps, and await only steps.'
+  const hint = 'Move all input and output into steps, and await only steps.'
   return new CardumenError('run-diverged', `${problem} Its code has not changed.`, { executed: 'unknown', hint })
 }
 

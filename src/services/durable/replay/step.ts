@@ -15,6 +15,7 @@ import type { Tracer } from '../../../platform/tracer.ts'
 import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
 import type { RetentionByOutcome } from '../../../platform/run-retention.ts'
 import type { System } from '../../system.ts'
+import type { Readings } from './function-readings.ts'
 
 /** What the body of a step gets. */
 export interface StepContext {
@@ -323,7 +324,7 @@ export class BodyScope {
 
 /** An AsyncLocalStorage. It holds the steps of the current run or, within a step's body, that attempt. */
 export interface StepScope {
-  run<Result>(value: Step | BodyScope, work: () => Result): Result
+  run<Result>(value: Step | BodyScope | undefined, work: () => Result): Result
   getStore(): Step | BodyScope | undefined
 }
 
@@ -364,6 +365,7 @@ export type StepWrapper = (name: string, context: StepContext, body: () => unkno
 /** What other copies of the package may use of a replayer. */
 interface SharedRun extends HasOutput {
   readonly wrapStep?: StepWrapper | undefined
+  readonly readings?: Readings | undefined
   claimsRejection?(reason: unknown): boolean
   onWrite?(name: string): void
 }
@@ -378,7 +380,7 @@ export const interceptRejectionsKey: unique symbol = Symbol.for('cardumen.step.r
 
 /** What the host does about code that works between steps. */
 export interface ActivityHost {
-  /** Reports the activities of this thread's runs from now on. */
+  /** Reports the activities of this thread's runs from now on, and leads their times and random values through their readings. */
   observe(): void
   warn(message: string): void
 }
@@ -413,6 +415,12 @@ export function callingRunKey(): string | undefined {
 export function noteWrite(subject: string, method: string): void {
   const step = sharedByCopies[stepScopeKey]?.getStore()
   if (typeof step === 'function') runOf(step)?.onWrite?.(`${subject}.${method}`)
+}
+
+/** Calls `work` as code that belongs to no run. */
+export function outsideSteps<Result>(work: () => Result): Result {
+  const scope = sharedByCopies[stepScopeKey]
+  return scope === undefined ? work() : scope.run(undefined, work)
 }
 
 let stepOfCall: Step | undefined

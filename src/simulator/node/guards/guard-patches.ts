@@ -7,6 +7,7 @@
  */
 import { syncBuiltinESMExports } from 'node:module'
 import { promisify } from 'node:util'
+import { unwrapped } from '../../../os/own-reading.ts'
 import { insteadOfDate, type Refusal, refusals } from './refused.ts'
 
 /** Throws if the function must not be called at this moment. */
@@ -34,10 +35,11 @@ export function watchAll(watch: Watch): () => void {
       if (patch !== undefined) patches.push(patch)
     }
   }
-  patches.push(datePatch(watch))
+  const restoreDate = guardDate(watch)
   for (const { holder, key, after } of patches) Object.defineProperty(holder, key, after)
   syncBuiltinESMExports()
   return () => {
+    restoreDate()
     for (const patch of patches.toReversed()) restore(patch)
     syncBuiltinESMExports()
   }
@@ -95,9 +97,8 @@ function watchedFunction(original: AnyFunction, check: () => void): AnyFunction 
 }
 
 /** Only the current time is refused; a Date of a given time is a value like any other. */
-function datePatch(watch: Watch): Patch {
-  const before = Object.getOwnPropertyDescriptor(globalThis, 'Date')
-  if (before === undefined) throw new Error('This process has no Date.')
+function guardDate(watch: Watch): () => void {
+  const before = Date
   const guarded: DateConstructor = new Proxy(Date, {
     apply(target, self, args) {
       watch('Date()', insteadOfDate)
@@ -108,10 +109,16 @@ function datePatch(watch: Watch): Patch {
       return Reflect.construct(target, args, newTarget === guarded ? target : newTarget) as Date
     },
   })
-  return { holder: globalThis, key: 'Date', before, after: { ...before, value: guarded } }
+  // An assignment keeps the getter that durable runs put there.
+  globalThis.Date = guarded
+  return () => {
+    if (Date === guarded) globalThis.Date = before
+  }
 }
 
 function restore({ holder, key, before, after }: Patch): void {
   const present = Object.getOwnPropertyDescriptor(holder, key)
-  if (present?.value === after.value && present?.get === after.get) Object.defineProperty(holder, key, before)
+  // A durable run may have wrapped the guard. The next one wraps the original.
+  if (unwrapped<unknown>(present?.value) === after.value && present?.get === after.get)
+    Object.defineProperty(holder, key, before)
 }

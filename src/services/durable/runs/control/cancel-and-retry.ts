@@ -345,7 +345,11 @@ export async function runNow({ engine, clock }: Participant, key: string, guard:
     const nowMs = clock.wallMs()
     const paused = openAttemptsOf(await readJournal(engine, key, run.row)).filter(({ untilMs }) => untilMs > nowMs)
     if (paused.length === 0 && !isDelayed(run.row)) return false
-    const copies = paused.map(({ patches: _, ...entry }) => ({ ...entry, untilMs: entry.atMs, isCopy: true as const }))
+    const copies = paused.map(({ patches: _patches, readings: _readings, ...entry }) => ({
+      ...entry,
+      untilMs: entry.atMs,
+      isCopy: true as const,
+    }))
     const [first = []] = chunksBySize(copies, (entry) => encode(entry).length, commitBytesMax)
     const { row, parts } = appended(run.row, first, versions.at(-1) ?? '')
     const change = updateOf(run, { pages: row.pages, tail: row.tail, state: enter.ready('wake', nowMs) })

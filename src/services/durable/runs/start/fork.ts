@@ -11,6 +11,7 @@ import { retentionFor, retentionTimesOf } from '../../../../platform/run-retenti
 import type { WriteGuard } from '../../../../store/engine-request.ts'
 import type { Recorded } from '../../journal/retried-records.ts'
 import { warningCode, warningText } from '../../journal/objection-rules.ts'
+import { withReadingsOfFork } from '../../journal/recorded-readings.ts'
 import { JournalView } from '../../journal/journal-view.ts'
 import { changeOfRun, firstRow, reservedRow, startOf, together, updateOf, writeOf } from '../state/run-transactions.ts'
 import { appended } from '../decide/owner-decisions.ts'
@@ -125,7 +126,8 @@ function entriesOf(
   nowMs: number,
 ): StoredEntry[] {
   const ended = new Set(kept.map(({ id }) => id))
-  const entries: StoredEntry[] = [...kept.map(({ entry }) => entry), ...notes]
+  const records: StoredEntry[] = kept.map(({ entry }) => entry)
+  const entries = [...withReadingsOfFork(records, journal), ...notes.map(({ readings: _, ...note }) => note)]
   // The code need not ask for some records, such as those of the cleanup after a failure that was retried.
   if (kept.some(({ isOptional }) => isOptional)) {
     const cleanup = kept.some(({ isCleanup }) => isCleanup) && ({ hasCleanup: true } as const)
