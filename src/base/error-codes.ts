@@ -219,7 +219,7 @@ export const errorCodes = {
   'run-diverged': 'A durable function asked for other steps than it has recorded, with unchanged code.',
   // Choose another key, reach that run with `system.runs.get`, or
   // [replace it](docs/guides/durable/runs.md#reuse-a-key).
-  'run-exists': 'The key belongs to a run of another function, or with other arguments.',
+  'run-exists': 'The key belongs to a run of another function, or with other arguments or another carried value.',
   // `cardumen work runs` lists the runs. Raise `retentionMs` to keep them longer.
   'run-unknown': 'No run has this key: it was never started, its retention has ended, or it was purged.',
   // Read its result, retry it first, or start a new run with another key.

@@ -191,6 +191,6 @@ export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenE
 export function childKeyTaken(parent: string, { key, isKeyChosen }: Extract<Entry, { kind: 'child' }>): CardumenError {
   const hint =
     'Parents can share a run of one function if each has onConflict: "use-existing", in step.with or in the defaults of that function.'
-  const message = `The run "${parent}" cannot start "${key}": a run with another function, input or parent has that key. Give the step another ${isKeyChosen ? 'key' : 'name'}.`
+  const message = `The run "${parent}" cannot start "${key}": a run with another function, input, carried value or parent has that key. Give the step another ${isKeyChosen ? 'key' : 'name'}.`
   return new CardumenError(isKeyChosen ? 'run-exists' : 'option-invalid', message, isKeyChosen && { hint })
 }

@@ -100,7 +100,7 @@ export interface JobSettings<Queue = string> {
   readonly crashes?: number | undefined
   readonly attemptTimeoutMs?: number | undefined
   readonly tags?: readonly string[] | undefined
-  /** The encoded value for the middleware of the run and its children. */
+  /** The encoded value for the middleware of the run and its children. Empty for a child that must not inherit one. */
   readonly carried?: Uint8Array | undefined
   /** Set if the defaults of the function have yet to be applied. These options override them. */
   readonly given?: readonly string[] | undefined

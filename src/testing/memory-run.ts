@@ -4,7 +4,7 @@
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { invalidOption } from '../base/cardumen-error.ts'
-import { areSameArguments } from '../base/codec/comparable-form.ts'
+import { areSameArguments, isSameCarriedValue } from '../base/codec/comparable-form.ts'
 import type { Signal } from '../base/signal.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
@@ -36,6 +36,7 @@ import {
   asShared,
   attemptLimitOf,
   awaitsAny,
+  carriedByChild,
   decideChild,
   type EndedState,
   handlerInputOf,
@@ -462,6 +463,7 @@ export class MemoryRun {
     const { key, functionName, value: input, settings, type, deadlineMs, atMs } = entry
     const usesExisting = entry.isKeyChosen === true && entry.onConflict === 'use-existing'
     const outcomeKey = outcomeKeyOf(entry)
+    const carried = carriedByChild(this.carried, entry)
     const child = this.#family.runs.get(key)
     if (type === 'call') this.#sharedCalls.delete(outcomeKey)
     if (child === undefined || child.#isOver(atMs)) {
@@ -470,7 +472,7 @@ export class MemoryRun {
         key,
         ...(this.#children.get(key) as Pick<RunStart, 'target'>),
         input,
-        settings: { carried: this.carried, ...settings },
+        settings: { ...settings, carried },
         retention: retentionOfChild(this.#retention, usesExisting ? { ...entry, type: 'start' } : entry),
         origin: { starter: usesExisting ? undefined : this, functionName },
         parent: usesExisting ? undefined : caller,
@@ -483,9 +485,11 @@ export class MemoryRun {
     const { origin } = child.#start
     const isShared = usesExisting && origin?.starter === undefined
     const calledName = origin?.functionName ?? child.saved().functionName
+    const carriesSame = entry.isKeyChosen !== true || isSameCarriedValue(child.carried, carried)
     const decision = decideChild(this.key, entry, {
       isOwn: origin?.starter?.key === this.key,
-      fits: calledName === functionName && (usesExisting || areSameArguments(child.#start.input, input)),
+      fits:
+        calledName === functionName && (usesExisting || (carriesSame && areSameArguments(child.#start.input, input))),
       isShared,
       end: child.outcome,
       isRetried: isShared && child.outcome?.mayBeUndone !== true && isRetriedCall(this.journal.slice(0, -1), entry),

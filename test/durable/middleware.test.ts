@@ -317,24 +317,75 @@ it('next tells a wait from an end', async () => {
   assert.deepEqual(states, ['waiting', 'waiting', 'ended'])
 })
 
-it('a child warns only if its own carry gives another value than it inherits', async (context) => {
-  const warnings = context.mock.method(process, 'emitWarning', () => undefined)
-  const ofUser = defineWork('users', { who }, { middleware: { carry: () => undefined } })
+it('a child carries what a start from the same place would carry', async () => {
+  const ofUser = defineWork('users', { who }, { middleware: { ...ofTenant, carry: () => undefined } })
+  const strict = defineWork('strict', { who }, { middleware: { carry: () => assert.fail('No user.') } })
   const functions = {
     who,
     same: () => step.call('c', other.who),
-    chosen: () => tenant.run('zeta', () => step.with({ carried: 'zeta' }).call('c', who)),
+    chosen: () => tenant.run('zeta', () => step.with({ carried: 'bodega' }).call('c', who)),
     empty: () => tenant.run(undefined, () => step.call('c', who)),
-    calls: () => tenant.run('zeta', () => step.call('c', who)),
-    starts: () => tenant.run('zeta', () => step.start('c', other.who)),
+    own: () => tenant.run('zeta', () => step.call('c', who)),
+    foreign: () => tenant.run('zeta', () => step.with({ attempts: 2 }).call('c', other.who)),
     crosses: () => step.call('c', ofUser.who),
+    refused: () => step.call('c', strict.who).catch((error: Error) => error.message),
   }
   const parents = defineWork('parents', functions, { middleware: ofTenant })
-  for (const each of Object.values<() => unknown>(parents)) await testRun(each, [], { carried: 'acme' }).result()
-  const named = warnings.mock.calls.flatMap(
-    (call) => /parents\.(\w+), .*step\.with/.exec(String(call.arguments[0]))?.[1] ?? [],
-  )
-  assert.deepEqual(named, ['calls', 'starts', 'crosses'])
+  const expected = ['acme', 'acme', 'bodega', 'acme', 'zeta', 'zeta', 'none', 'No user.']
+  const each = Object.values<() => unknown>(parents)
+  assert.deepEqual(await Promise.all(each.map((one) => testRun(one, [], { carried: 'acme' }).result())), expected)
+  await simulated(async (system) => {
+    for (const work of [parents, other, ofUser, strict]) await system.serve(work)
+    const names = Object.keys(functions) as (keyof typeof functions)[]
+    const results = tenant.run('acme', () => names.map(async (name) => await system.open(parents)[name]()))
+    assert.deepEqual(await Promise.all(results), expected)
+  })
+})
+
+async function checkKeysOf(names: readonly (string | undefined)[]): Promise<void> {
+  await simulated(async (system) => {
+    const slowly = async (): Promise<string> => await step.sleep('nap', 1_000).then(who)
+    const viaChild = (key: string): Promise<string> =>
+      step
+        .with({ key })
+        .call('c', slowly)
+        .catch((error: CardumenError) => error.code)
+    const work = defineWork('keys', { slowly, viaChild }, { middleware: ofTenant })
+    await system.serve(work)
+    const keys = system.open(work)
+    const routes: Record<string, (key: string) => Promise<string>> = {
+      start: (key) => keys.slowly.with({ key })(),
+      job: (key) => keys.slowly.with({ key, queue: '/queues/q' })(),
+      message: (key) => keys.slowly.with({ key, message: { name: 'n', value: 1 }, replace: 'failed' })(),
+      child: (key) => keys.viaChild(key),
+      debounce: (key) => keys.slowly.with({ debounce: { key, periodMs: 500 } })(),
+      throttle: (key) => keys.slowly.with({ throttle: { key, periodMs: 500 } })(),
+    }
+    const checks = Object.entries(routes).map(async ([route, start]) => {
+      const asks = names.map(async (name, at) => {
+        await system.sleep(at * (route === 'child' ? 2_000 : 100))
+        return await tenant.run(name, start, route).catch((error: CardumenError) => error.code)
+      })
+      const hasOwnRun = route === 'debounce' || route === 'throttle'
+      const expected = names.map((name) => (hasOwnRun || name === names[0] ? (name ?? 'none') : 'run-exists'))
+      assert.deepEqual(await Promise.all(asks), expected, route)
+    })
+    await Promise.all(checks)
+    const lenient = { onConflict: 'use-existing' } as const
+    for (const options of [{ key: 'a' }, { key: 'b', message: { name: 'n', value: 1 }, replace: 'failed' }] as const) {
+      await tenant.run('acme', () => keys.slowly.with(options).start())
+      assert.equal(await tenant.run('zeta', keys.slowly.with({ ...options, ...lenient })), 'acme')
+    }
+    const debounced = keys.slowly.with({ debounce: { key: 'c', periodMs: 500 }, ...lenient })
+    const first = await tenant.run('acme', () => debounced.start())
+    await tenant.run('zeta', () => debounced.start())
+    assert.equal(await first.result(), 'zeta')
+  })
+}
+
+it('no route gives a tenant the run of another under the same key', async () => {
+  const names = fc.array(fc.constantFrom('acme', 'zeta', undefined), { minLength: 3, maxLength: 4 })
+  await fc.assert(fc.property(names, checkKeysOf), { numRuns: 3, endOnFailure: true })
 })
 
 it('a check says that a new middleware would fail the runs that carry nothing', async () => {

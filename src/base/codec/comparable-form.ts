@@ -12,6 +12,11 @@ export function areSameArguments(left: Uint8Array, right: Uint8Array): boolean {
   return equalBytes(left, right) || equalBytes(comparableForm(left), comparableForm(right))
 }
 
+/** For the values that runs carry for their middleware. A run without one differs from every run that has one. */
+export function isSameCarriedValue(left: Uint8Array | undefined, right: Uint8Array | undefined): boolean {
+  return left === undefined || right === undefined ? left === right : areSameArguments(left, right)
+}
+
 /** Checksums of this form are stored, so it must never change. */
 export function comparableForm(encoded: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(unmarked(encoded))

@@ -42,8 +42,9 @@ export interface StartOptions extends JobOptions {
    */
   readonly replace?: Replaceable | readonly Replaceable[] | undefined
   /**
-   * What happens if a run of this function with other arguments has the `key`, and is not replaced. `use-existing` returns
-   * that run, and drops these arguments. Default: what the work declares, or else `fail`, with `run-exists`.
+   * What happens if a run of this function with other arguments or another carried value has the `key`, and is not replaced.
+   * `use-existing` returns that run, and drops these arguments. It also lets starts with different carried values share a
+   * debounced or throttled run. Default: what the work declares, or else `fail`, with `run-exists`.
    */
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The run is cancelled, and fails with `timed-out`, this long after its start. Default Infinity. */
@@ -56,7 +57,7 @@ export interface StartOptions extends JobOptions {
   /**
    * Goes to the run that has the `key`, whatever its arguments, or starts the run and is its first message. With it,
    * `replace` defaults to `'ended'`. With `replace: 'failed'`, a run that is done refuses it with `run-ended`. A run of
-   * another function refuses it with `run-exists`.
+   * another function, or with another carried value, refuses it with `run-exists`.
    *
    * A run that returns without reading the message begins again, unless `replace` leaves out `'ended'`. It ends if it
    * again reads no such message.

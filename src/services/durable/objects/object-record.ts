@@ -7,7 +7,7 @@ import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
-import { areSameArguments, comparableForm } from '../../../base/codec/comparable-form.ts'
+import { areSameArguments, comparableForm, isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import type { Revision } from '../../../base/identifiers.ts'
 import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
@@ -456,10 +456,12 @@ async function oneForEachKey(starts: RecordParts['starts'], plans: readonly Plan
       firsts.set(key, plan)
       continue
     }
+    const isSame =
+      areSameArguments(first.input, input) && isSameCarriedValue(first.settings.carried, plan.settings.carried)
     const isRepeat =
       first.url === module &&
       first.functionName === functionName &&
-      (areSameArguments(first.input, input) || (await starts.usesExisting({ module, functionName }, plan)))
+      (isSame || (await starts.usesExisting({ module, functionName }, plan)))
     if (!isRepeat)
       throw new CardumenError(
         'run-exists',

@@ -27,7 +27,7 @@ import {
   type Outcome,
   type PendingStep,
 } from './live-steps.ts'
-import { warnOfOtherValue } from './inherited-value.ts'
+import { withCarriedValue } from './child-value.ts'
 import { classesOf, hasDeclaredCleanups, schemaOf } from './function-flags.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
@@ -397,8 +397,9 @@ export class FunctionCall {
     return around.filter(({ cancellation }) => cancellation !== undefined)
   }
 
-  #ask(name: string, request: StepRequest, site: Site): Promise<unknown> {
+  #ask(name: string, asked: StepRequest, site: Site): Promise<unknown> {
     if (this.isLeft) return never()
+    const request = 'target' in asked ? withCarriedValue(asked, this.target, this.#carried) : asked
     const cancelled = this.#cancelledAround(site)
     const cancellation = cancelled[0]?.cancellation
     const isStale = this.#isStale(name, request)
@@ -413,8 +414,6 @@ export class FunctionCall {
     const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
-    if ('target' in request && this.#caller.thread().standIns === undefined)
-      warnOfOtherValue(this.target, this.#carried, request)
     if (isStale) this.staleStep ??= step.identity
     this.undeclared?.onAsked(step.identity, cancelled)
     if (this.returned === undefined) this.failed.onAsked()

@@ -683,6 +683,7 @@ export class LiveSteps {
 
   #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
     const { type, module, functionName, value, settings, retention, onConflict, deadlineMs } = request
+    if (request.refusal !== undefined && step.latest === undefined) return this.#fail(step, request.refusal.error)
     const child = step.latest?.kind === 'child' ? step.latest : this.#newChildOf(step, request)
     const { key, callNumber } = child
     const outcomeKey = outcomeKeyOf(child)

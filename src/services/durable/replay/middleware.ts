@@ -9,7 +9,7 @@ export type ExecutionState = 'ended' | 'waiting'
 /** Gives the runs of a work a context, such as a tenant or a logger. If a method throws, the wrapped code does not begin. */
 export interface Middleware<Carried = unknown> {
   /**
-   * Called by each start, in its caller's context. The result is stored with the run and its children, as `run.carried`:
+   * Called by each start, also of a child, in its caller's context. The result is stored with the run, as `run.carried`:
    * plain data of at most 4 KiB. A schedule does not call it.
    */
   carry?(): Carried

@@ -5,11 +5,13 @@
  * may ask in another order, and the oldest entry that it has asked for comes next. Entries of one name keep their
  * order as far as possible, because it decides which of several concurrent branches gets which record of the next step.
  */
-import { areSameArguments } from '../../../base/codec/comparable-form.ts'
+import { areSameArguments, isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
 import type { Entry, StepEntry, StepIdentity } from '../../../platform/journal.ts'
 import { cancellationId } from '../journal/entries.ts'
 import { type Recorded, recordsInForce, type Replayable } from '../journal/retried-records.ts'
-import type { Call, StepRequest } from './step-requests.ts'
+import type { ChildRequest, StepRequest } from './step-requests.ts'
+
+type Call = Pick<ChildRequest, 'functionName' | 'value' | 'settings'>
 
 interface NameFacts {
   isRepeated: boolean
@@ -231,7 +233,11 @@ export class RecordedSteps {
 }
 
 function isSameCall(left: Call, right: Call): boolean {
-  return left.functionName === right.functionName && areSameArguments(left.value, right.value)
+  return (
+    left.functionName === right.functionName &&
+    areSameArguments(left.value, right.value) &&
+    isSameCarriedValue(left.settings?.carried, right.settings?.carried)
+  )
 }
 
 function olderOf(record: Recorded, other: Recorded | undefined): Recorded {

@@ -114,6 +114,8 @@ export interface ChildRequest extends Call {
   readonly onConflict?: OnConflict
   readonly deadlineMs?: number
   readonly undo?: UndoRequests | undefined
+  /** The child's `carry` has thrown this. The step fails with it, unless the child has been started already. */
+  readonly refusal?: { readonly error: unknown }
 }
 
 export type StepRequest =

@@ -83,7 +83,7 @@ type ChildEntry = Extract<Entry, { kind: 'child' }>
 interface ExistingChild {
   /** The existing run was started by the same parent. */
   readonly isOwn: boolean
-  /** It is of the same function, and has the same arguments unless the step uses an existing run. */
+  /** It is of the same function, and has the same arguments and carried value unless the step uses an existing run. */
   readonly fits: boolean
   /** The step uses an existing run, and this one has no parent whose cancellation or undo could reach it. */
   readonly isShared: boolean
@@ -132,6 +132,11 @@ export function retentionOfChild(
   const leastMs = retentionTimesOf(parent).failed
   const times = { ...retentionTimesOf(retention), keepsFailures: keepsFailures(parent) }
   return retentionFor(times, { failed: leastMs, cancelled: leastMs })
+}
+
+/** The step's own value, or else the parent's. An empty value in the entry stands for none. */
+export function carriedByChild(inherited: Uint8Array | undefined, { settings }: ChildEntry): Uint8Array | undefined {
+  return settings?.carried?.length === 0 ? undefined : (settings?.carried ?? inherited)
 }
 
 /** What a parent learns of its child's end, besides the value. */
@@ -186,11 +191,12 @@ export async function startOfChild(
 ): Promise<RunChange> {
   const { key, functionName, value, type, atMs, settings, deadlineMs = Infinity, isKeyChosen = false } = entry
   const { module = parent.row.module, traceContext = parent.row.traceContext } = entry
-  const { carried, isOfHandler } = parent.row
+  const { isOfHandler } = parent.row
+  const carried = carriedByChild(parent.row.carried, entry)
   const retention = retentionOfChild(parent.row, { ...entry, type: 'start' })
   const input = await stores.contents.store(value, rowNameOf(key))
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
-  const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, carried, ...resolved }
+  const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, ...resolved, carried }
   const { template, check, onConflict } = await stores.starts.declared(
     given,
     false,
@@ -266,7 +272,9 @@ async function useOfExisting(
   const isShared = usesExisting && (row.parent === undefined || isRenamed)
   const isForced = hasEnded(row.state) && row.state.atMs <= (parent.row.forcedAtMs ?? -Infinity)
   const call = await underNameOf(stores.engine, row, spec)
-  const fits = usesExisting ? isSameFunction(row, call) : await isSameCall(stores.contents, row, call)
+  // Only this step can have started a child under the step's key, even if `carry` gives another value by now.
+  const compared = entry.isKeyChosen === true ? call : { ...call, carried: row.carried }
+  const fits = usesExisting ? isSameFunction(row, call) : await isSameCall(stores.contents, row, compared)
   const isRetried = isShared && type === 'call' && row.state.kind === 'failed' && (await parent.retries(entry, child))
   const decision = decideChild(parent.key, entry, { isOwn, fits, isShared, end, isForced, isRetried })
   if (decision.kind === 'stop') throw decision.error

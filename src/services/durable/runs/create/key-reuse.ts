@@ -84,8 +84,14 @@ export function replaceablesOf({ replace, transaction }: StartOptions): readonly
 }
 
 /** The first of the options that mean nothing without a key. */
-export function optionNeedingKey({ replace, onConflict, message }: StartOptions): string | undefined {
-  if (onConflict !== undefined) return 'onConflict'
+export function optionNeedingKey({
+  replace,
+  onConflict,
+  message,
+  debounce,
+  throttle,
+}: StartOptions): string | undefined {
+  if (onConflict !== undefined && (debounce ?? throttle) === undefined) return 'onConflict'
   if (replace !== undefined) return 'replace'
   return message === undefined ? undefined : 'message'
 }

@@ -6,6 +6,7 @@
  *     change      adds the key and the time
  */
 import { CardumenError, isCardumenError, restated } from '../../../../base/cardumen-error.ts'
+import { isSameCarriedValue } from '../../../../base/codec/comparable-form.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { isTemporaryFor } from '../../../../base/temporary-errors.ts'
 import { delayMsOf, type JobSettings } from '../../../../platform/job-options.ts'
@@ -370,6 +371,7 @@ export class Starts {
     if (isOfFunction && claim.onConflict === 'use-existing') return
     if (await isSameCall(contents, existing, wanted)) return
     if (isOfFunction && (await this.usesExisting(call, claim))) return
+    if (isOfFunction && !isSameCarriedValue(existing.carried, call.carried)) throw carriesOtherValue(key)
     const other = isOfFunction ? 'with other arguments' : `of ${existing.functionName} in ${existing.module}`
     throw new CardumenError('run-exists', `The key ${JSON.stringify(key)} belongs to a run ${other}.`, {
       hint: 'Choose another key, or reach that run with system.runs.get(key). The option "replace" takes the key of a run that has ended or not begun, and onConflict: "use-existing" returns a run of the same function.',
@@ -437,6 +439,17 @@ export class Starts {
     span?.end()
     return span?.context
   }
+}
+
+/** The message shows neither value, since the caller may be another tenant. */
+export function carriesOtherValue(key: string): CardumenError {
+  return new CardumenError(
+    'run-exists',
+    `The key ${JSON.stringify(key)} belongs to a run that carries another value.`,
+    {
+      hint: 'If the value is a tenant, put it into the key. If callers with different values may share a run, pass onConflict: "use-existing".',
+    },
+  )
 }
 
 /** The decision for a key that no run has. */

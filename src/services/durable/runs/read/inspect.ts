@@ -66,7 +66,7 @@ export type { Criteria, StoredRun }
 export { type StepChoice, type TimedStep, Timeline, type TimelinePage } from './run-timeline.ts'
 export { readDeclaration } from '../code/declarations.ts'
 export { Versions } from '../code/module-versions.ts'
-export { asShared, decideChild, reportOf, retentionOfChild } from '../create/children.ts'
+export { asShared, carriedByChild, decideChild, reportOf, retentionOfChild } from '../create/children.ts'
 export { handlerInputOf, handlerKeyOf } from '../end/failure-handlers.ts'
 export { onlyTagOf } from './strict-filter.ts'
 export { isOver } from '../create/key-reuse.ts'

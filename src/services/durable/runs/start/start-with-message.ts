@@ -8,6 +8,7 @@
  * effect moves aside for the rest of its retention.
  */
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
+import { isSameCarriedValue } from '../../../../base/codec/comparable-form.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { Arrival, Entry } from '../../../../platform/journal.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
@@ -26,9 +27,9 @@ import {
   wasSent,
 } from '../wait/inbox-messages.ts'
 import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
-import type { RunTemplate, Started, Starts } from '../create/run-creation.ts'
+import { carriesOtherValue, type RunTemplate, type Started, type Starts } from '../create/run-creation.ts'
 
-/** @throws CardumenError `run-exists` for a run of another function; `run-ended` for one that is not to be replaced; `run-cancelling`. */
+/** @throws CardumenError `run-exists` for a run of another function, or with another carried value; `run-ended` for one that is not to be replaced; `run-cancelling`. */
 export async function startWithMessage(
   parts: MessageParts & { readonly starts: Starts },
   claim: Claim,
@@ -66,7 +67,11 @@ export async function startWithMessage(
     const admit = async ({ row }: StoredRun): Promise<RunChange | Error> => {
       if (runIdOf(row) !== found.runId) return new CardumenError('run-unknown', 'The run was replaced.')
       const { module, functionName } = await underNameOf(engine, row, template)
-      if (row.module === module && row.functionName === functionName) return noChange
+      if (row.module === module && row.functionName === functionName) {
+        const mayShare =
+          isSameCarriedValue(row.carried, template.carried) || (await starts.usesExisting(template, claim))
+        return mayShare ? noChange : carriesOtherValue(key)
+      }
       const text = `The key ${JSON.stringify(key)} belongs to a run of ${row.functionName} in ${row.module}.`
       return new CardumenError('run-exists', text)
     }

@@ -7,6 +7,7 @@
  * one names the runs that it `follows`, and does not begin before they have finished (`../execute/predecessors.ts`).
  */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { isSameCarriedValue } from '../../../../base/codec/comparable-form.ts'
 import { checkOptionNames } from '../../../../base/option-checks.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { asRead } from '../../../../kernel/engine-rows.ts'
@@ -99,13 +100,17 @@ export async function startTriggered(
     if (latest !== undefined && (await recallRuns(member, [latest], guard.signal))) continue
     const isOpen =
       latest !== undefined && isPending(latest.row) && !(await isBeingCancelled(engine, latest, clock.wallMs()))
-    const pending = isOpen ? latest : undefined
+    // A start for another tenant must neither take the place of this run's call, nor get its result.
+    const isShared =
+      isOpen &&
+      (isSameCarriedValue(latest.row.carried, template.carried) || (await starts.usesExisting(template, plan)))
+    const pending = isShared ? latest : undefined
     const run = pending?.key ?? plan.key
     const input = await contents.store(plan.input, rowNameOf(run))
     const declared = await starts.declared(template, true)
     const follows = pending === undefined && latest !== undefined ? await runsToFollow(engine, latest) : undefined
     const nowMs = clock.wallMs()
-    const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs)
+    const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs, isOpen)
     const change =
       pending === undefined
         ? startOf(
@@ -148,11 +153,13 @@ function dueAtMsOf(
   last: TriggerRow | undefined,
   pending: StoredRun | undefined,
   nowMs: number,
+  isLastOpen: boolean,
 ): number {
   if (kind === 'debounce') return Math.min(nowMs + periodMs, (pending?.row.startedAtMs ?? nowMs) + maxWaitMs)
   if (last === undefined) return nowMs
+  if (pending !== undefined) return last.dueAtMs
   // The last run may have been cancelled before its time, or the clock was set back.
-  return pending === undefined ? Math.max(nowMs, Math.min(last.dueAtMs, nowMs) + periodMs) : last.dueAtMs
+  return Math.max(nowMs, (isLastOpen ? last.dueAtMs : Math.min(last.dueAtMs, nowMs)) + periodMs)
 }
 
 /** A throttled run is kept for at least the period, since the trigger's row is deleted with the run. */

@@ -1,11 +1,14 @@
-/** Whether two starts are the same call. Arguments are stored as the caller has written them, and compared in a sorted form. */
+/**
+ * Whether two starts are the same call: of one function, with the same arguments and the same carried value. Both are stored
+ * as the caller has written them, and compared in a sorted form.
+ */
 import { unmarked } from '../../../../base/codec/buffer-marks.ts'
-import { areSameArguments } from '../../../../base/codec/comparable-form.ts'
+import { areSameArguments, isSameCarriedValue } from '../../../../base/codec/comparable-form.ts'
 import type { Values } from '../../../contents/client.ts'
 import { isSameValue, type StoredValue } from '../../../contents/interface.ts'
 import type { RunSpec } from './rows.ts'
 
-export type StoredCall = Pick<RunSpec, 'module' | 'functionName' | 'input'>
+export type StoredCall = Pick<RunSpec, 'module' | 'functionName' | 'input' | 'carried'>
 
 export function isSameFunction(left: Omit<StoredCall, 'input'>, right: Omit<StoredCall, 'input'>): boolean {
   return left.module === right.module && left.functionName === right.functionName
@@ -13,7 +16,7 @@ export function isSameFunction(left: Omit<StoredCall, 'input'>, right: Omit<Stor
 
 /** It reads large arguments only if their digests differ and their sizes do not. @throws CardumenError `content-missing`. */
 export async function isSameCall(contents: Values, left: StoredCall, right: StoredCall): Promise<boolean> {
-  if (!isSameFunction(left, right)) return false
+  if (!isSameFunction(left, right) || !isSameCarriedValue(left.carried, right.carried)) return false
   if (isSameValue(left.input, right.input)) return true
   const [ours, theirs] = [plainSummaryOf(left.input), plainSummaryOf(right.input)]
   if (ours.digest !== undefined && ours.digest === theirs.digest) return true
