@@ -97,7 +97,7 @@ export interface ObjectOptions<Schema extends StandardSchemaV1 = StandardSchemaV
   readonly replicated?: boolean
   /** A handler that takes longer is skipped. Default 10,000. */
   readonly timeLimitMs?: number
-  /** The key of a call and its result are kept at least this long. Default 24 hours; may be Infinity. */
+  /** The key of a call and its result are kept at least this long, and while a run can repeat the call. Default 24 hours; may be Infinity. */
   readonly keyRetentionMs?: number
 }
 

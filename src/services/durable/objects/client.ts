@@ -49,7 +49,7 @@ import { type OwnerParts, serveObjects } from './server.ts'
 import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './object-types.ts'
 import { WaitingCalls } from './waiting-calls.ts'
-import { noteWrite } from '../replay/step.ts'
+import { callingRun, noteWrite } from '../replay/step.ts'
 
 export { objectKeyOf } from './rows.ts'
 export type { ObjectHandlers, ObjectServeOptions } from './object-types.ts'
@@ -194,13 +194,14 @@ export class Objects {
     if (given !== noOptions) checkCallOptions(subject, given)
     if (!operation.reads && given.key === undefined) noteWrite('object', operation.operation)
     const input = encode(argument)
+    const run = given.key === undefined ? undefined : callingRun()
     let resource = this.#parts.resources.cached(target, 'object', operation)
     let options: CallOptions = given
     if (resource === undefined) [resource, options] = await this.#lookUp(target, operation, given)
     const { id, object, newPath } = refOf(owners, resource)
     const number = operation.reads || given.key !== undefined ? undefined : this.#numbers.take(id)
     const once = operation.reads ? null : (given.key ?? number ?? null)
-    const request = [id, object, operation.operation, input, once, resource.rights, newPath] as const
+    const request = [id, object, operation.operation, input, once, resource.rights, newPath, run] as const
     try {
       const result = await owners.ask(id, subject, options, (owner, each) => owner.call(request, each))
       return resultOf(operation, result)

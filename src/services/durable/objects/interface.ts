@@ -25,6 +25,7 @@ import {
   operationsPerServiceMax,
   type Service,
 } from '../../../kernel/service.ts'
+import type { RunMention } from '../replay/step.ts'
 import type { RunChange } from '../runs/client.ts'
 import type { Owners } from '../../naming/resources/client.ts'
 import type { Resource } from '../../naming/resources/interface.ts'
@@ -40,7 +41,7 @@ export interface ObjectRef {
   readonly isPassedOn?: boolean | undefined
 }
 
-/** A change has the caller's key or a number. */
+/** A change has the caller's key or a number. `run` is the run that passes the key. */
 type Request = readonly [
   id: string,
   object: number,
@@ -49,6 +50,7 @@ type Request = readonly [
   once: string | CallNumber | null,
   rights: number,
   newPath?: string | undefined,
+  run?: RunMention | undefined,
 ]
 
 const name = text(128)
@@ -126,8 +128,8 @@ export function refOf(
 
 function isRequest(value: unknown): value is Request {
   if (!Array.isArray(value)) return false
-  const [id, object, operation, input, once, rights, newPath] = value as unknown[]
-  const isOnce = once === null || typeof once === 'string' || isCallNumber(once)
+  const [id, object, operation, input, once, rights, newPath, run] = value as unknown[]
+  const isOnce = once === null || typeof once === 'string' || isTextAndNumbers(once, 4)
   return (
     typeof id === 'string' &&
     typeof object === 'number' &&
@@ -135,14 +137,15 @@ function isRequest(value: unknown): value is Request {
     input instanceof Uint8Array &&
     typeof rights === 'number' &&
     isOnce &&
-    (newPath === undefined || typeof newPath === 'string')
+    (newPath === undefined || typeof newPath === 'string') &&
+    (run === undefined || isTextAndNumbers(run, 3))
   )
 }
 
-function isCallNumber(value: unknown): boolean {
+function isTextAndNumbers(value: unknown, length: number): boolean {
   return (
     Array.isArray(value) &&
-    value.length === 4 &&
+    value.length === length &&
     value.every((part, at) => typeof part === (at === 0 ? 'string' : 'number'))
   )
 }

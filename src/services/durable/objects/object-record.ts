@@ -26,6 +26,7 @@ import {
   together,
   writtenBytesOf,
 } from '../runs/client.ts'
+import type { RunMention } from '../replay/step.ts'
 import { answerNameOf, type CallNumber, LatestAnswers } from './call-numbers.ts'
 import type { HandlerParts, Snapshot } from './handler-invocation.ts'
 import {
@@ -34,6 +35,7 @@ import {
   type AnswerRow,
   dataPrefixOf,
   deletionsOf,
+  noteUser,
   objectKeyOf,
   type ObjectRow,
   removeAnswersBefore,
@@ -62,6 +64,8 @@ export interface RecordedCall {
   /** A change has the caller's key, or else a number. */
   readonly key?: string | undefined
   readonly number?: CallNumber | undefined
+  /** The run that has passed the key. */
+  readonly run?: RunMention | undefined
   /** The span that is active while the handler runs. */
   readonly span?: Span | undefined
 }
@@ -220,12 +224,16 @@ export class ObjectRecord {
     return row
   }
 
-  async #readAnswer(name: string, { operation, input, key }: RecordedCall): Promise<Uint8Array | undefined> {
+  async #readAnswer(name: string, call: RecordedCall): Promise<Uint8Array | undefined> {
+    const { operation, input, key, run } = call
     const { member, contents, id, path } = this.#parts
     const entry = await member.engine.get(answerPrefixOf(id) + name)
     if (entry === undefined) return undefined
     const answer = decodeRow(entry) as AnswerRow
-    if (answer.operation === operation && hasArgument(answer, input)) return contents.load(answer.result)
+    if (answer.operation === operation && hasArgument(answer, input)) {
+      const isNoted = await noteUser(member.engine, entry, answer, run)
+      return await (isNoted ? contents.load(answer.result) : this.#readAnswer(name, call))
+    }
     const other = answer.operation === operation ? 'with another argument' : `of ${answer.operation}`
     throw new CardumenError('key-reused', `The key ${JSON.stringify(key)} of ${path} belongs to a call ${other}.`, {
       hint: 'Give each call a key of its own.',
@@ -233,7 +241,7 @@ export class ObjectRecord {
   }
 
   async #prepare(
-    { operation, input }: RecordedCall,
+    { operation, input, run }: RecordedCall,
     bytes: Uint8Array,
     plans: readonly PlannedStart[],
     answerName: string | undefined,
@@ -245,7 +253,7 @@ export class ObjectRecord {
     if (answerName !== undefined) {
       const key = answerPrefixOf(id) + answerName
       const result = await contents.store(bytes, key)
-      const answer: AnswerRow = { operation, ...checksumsOf(input), result, atMs: member.clock.wallMs() }
+      const answer: AnswerRow = { operation, ...checksumsOf(input), result, atMs: member.clock.wallMs(), ...(run && { users: [run] }) }
       conditions.push(...referenceConditions(result, key))
       then.push({ kind: 'put', key, value: encodeRow(answer) })
     }

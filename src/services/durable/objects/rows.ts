@@ -14,7 +14,8 @@ import { type Engine, type Entry, type Operation, operationsPerTransactionMax } 
 import { timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow, type Row } from '../../../store/row-formats.ts'
 import { eraseValues, type StoredValue } from '../../contents/interface.ts'
-import { scoped } from '../runs/client.ts'
+import type { RunMention } from '../replay/step.ts'
+import { mayAnyRepeat, scoped, withUser } from '../runs/client.ts'
 import type { StoredCaller } from './call-numbers.ts'
 
 export const alarmPrefix = 'object/alarm/'
@@ -59,6 +60,8 @@ export interface AnswerRow {
   readonly sortedChecksum?: number
   readonly result: StoredValue
   readonly atMs: number
+  /** The runs that have used the key. The answer outlasts its retention while one of them can repeat the call. */
+  readonly users?: readonly RunMention[] | undefined
 }
 
 export function objectKeyOf(id: string): string {
@@ -103,25 +106,44 @@ export async function removeObject(engine: Engine, id: string): Promise<void> {
         conditions: [asRead(key, entry)],
         then: deletionsOf(key, alarmKeyOf(id, objectOf(entry))),
       })
-    await removeRows(engine, dataPrefixOf(id), () => true)
+    await removeRows(engine, dataPrefixOf(id), () => Promise.resolve(true))
   })
+}
+
+/** Adds a run that repeats a call to the users of its key. False if the row has changed since it was read. */
+export async function noteUser(
+  engine: Engine,
+  entry: Entry,
+  row: Pick<AnswerRow, 'users'>,
+  run: RunMention | undefined,
+): Promise<boolean> {
+  const users = withUser(row.users, run)
+  if (users === undefined) return true
+  const put: Operation = { kind: 'put', key: entry.key, value: encodeRow({ ...row, users }) }
+  return (await engine.transact({ conditions: [asRead(entry.key, entry)], then: [put] })).succeeded
 }
 
 /** An answer that cannot be read stays. */
 export function removeAnswersBefore(engine: Engine, id: string, oldestMs: number): Promise<void> {
-  const isExpired = (entry: Entry): boolean =>
-    (attempt(() => decodeRow(entry) as AnswerRow)?.atMs ?? Infinity) < oldestMs
+  const isExpired = async (entry: Entry): Promise<boolean> => {
+    const answer = attempt(() => decodeRow(entry) as AnswerRow)
+    return answer !== undefined && answer.atMs < oldestMs && !(await mayAnyRepeat(engine, answer.users))
+  }
   return removeRows(engine, answerPrefixOf(id), isExpired)
 }
 
 /** Leaves rows alone that are written meanwhile. */
-async function removeRows(engine: Engine, prefix: string, isDue: (entry: Entry) => boolean): Promise<void> {
+async function removeRows(engine: Engine, prefix: string, isDue: (entry: Entry) => Promise<boolean>): Promise<void> {
   for await (const { entries } of pagesOf(engine, prefix))
-    for (const rows of chunksOf(entries.filter(isDue), removalsAtOnce))
+    for (const chunk of chunksOf(entries, removalsAtOnce)) {
+      const areDue = await Promise.all(chunk.map(isDue))
+      const rows = chunk.filter((_, at) => areDue[at])
+      if (rows.length === 0) continue
       await engine.transact({
         conditions: rows.map((row) => asRead(row.key, row)),
         then: deletionsOf(...rows.map(({ key }) => key)),
       })
+    }
 }
 
 export function deletionsOf(...keys: readonly (string | undefined)[]): Operation[] {

@@ -93,12 +93,12 @@ export async function serveObjects(
     return within(span, () => work(span))
   }
   const served = await active.serve({
-    call: ([id, object, operation, input, once, rights, newPath], context) => {
+    call: ([id, object, operation, input, once, rights, newPath, run], context) => {
       checkAllowed(operations.get(operation), rights, once === null)
       const key = typeof once === 'string' ? once : undefined
       const number = typeof once === 'string' || once === null ? undefined : once
       return traced(operation, context, (span) =>
-        active.use({ id, object, newPath }, (live) => live.call({ operation, input, key, number, context, span })),
+        active.use({ id, object, newPath }, (live) => live.call({ operation, input, key, run, number, context, span })),
       )
     },
     hold: ({ ref, token, mayWait }, context) => active.use(ref, (live) => holds.take(live, token, mayWait, context)),

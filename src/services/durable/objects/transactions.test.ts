@@ -4,10 +4,12 @@ import { describe, it } from 'node:test'
 import { slow } from '../../../../test/support/effort.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { defineService } from '../../../kernel/service.ts'
+import { step } from '../../../node/jobs/imported-step.ts'
 import type { TransactionResult } from '../../../platform/engine.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../../simulator/members/world.ts'
 import type { System } from '../../system.ts'
+import { defineWork } from '../work/interface.ts'
 import { Purse, purseHandlers, SharedPurse, transfer } from './fixtures/purses.ts'
 import type { ObjectTransaction } from './object-types.ts'
 
@@ -84,6 +86,44 @@ describe('a transaction', () => {
       assert.equal(await records(system), 0)
       assert.equal(await once(), 10)
     }),
+  )
+
+  it('and a call keep their key while a run can repeat them, and no longer', slow, () =>
+    playOnHosts(
+      (world) =>
+        world.on('m1', async (system) => {
+          await serve(system)
+          let isBroken = true
+          const book = async (key: string): Promise<void> => {
+            await system.open(Purse, '/a').add(1, { key })
+            await system.transaction(({ open }) => open(Purse, '/b').add(1), { key })
+          }
+          const job = async (key: string, mayFail: boolean): Promise<void> => {
+            await book(key)
+            if (mayFail && isBroken) throw new Error('The answer was lost.')
+          }
+          const work = defineWork('shop', { job, order: () => step('book', ({ key }) => job(key, true)) })
+          await system.serve(work)
+          const shop = system.open(work)
+          await shop.job('shared', false)
+          const runs = [await shop.order.start(), await shop.job.start('own', true), await shop.job.start('shared', true)]
+          for (const run of runs) await assert.rejects(run.result())
+          const sweepOnDay = async (day: number): Promise<void> => {
+            world.inject({ kind: 'clock-offset', atMs: 0, member: 'm1', offsetMs: day * 86_400_000 })
+            await system.sleep(61_000)
+            await book(`day ${day}`)
+            await system.sleep(500)
+          }
+          await sweepOnDay(3)
+          isBroken = false
+          for (const run of runs) await run.retry().then(() => run.result())
+          assert.deepEqual(await balances(system), [104, 104])
+          await sweepOnDay(5)
+          const answers = await system.internals.member.engine.list('object/data/')
+          assert.deepEqual([answers.entries.length, await records(system)], [1, 2])
+        }),
+      { members: 1, hosts: 1, sites: 1 },
+    ),
   )
 
   it('is not repeated when the answer to its commit is lost', () =>

@@ -5,7 +5,8 @@
  * That commit also writes the rows that show that it has happened:
  *
  *     object/transaction/key/KEY            the result of a transaction with a key
- *     object/transaction/until/TIME/TOKEN   one commit and its key, if any; both rows are removed after TIME
+ *     object/transaction/until/TIME/TOKEN   one commit and its key, if any; both rows are removed after TIME,
+ *                                          unless a run can still repeat the transaction
  *
  * The second row settles a commit whose answer was lost; the objects' own rows may have changed again by then.
  */
@@ -16,22 +17,24 @@ import { decode } from '../../../base/codec/codec.ts'
 import { checkOptionNames } from '../../../base/option-checks.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import { engineOutage, isTemporaryFor } from '../../../base/temporary-errors.ts'
+import { attempt as tryTo } from '../../../base/thrown.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import { refusalAfter } from '../../../kernel/member-ending.ts'
-import { pagesOf } from '../../../kernel/engine-rows.ts'
+import { asRead, pagesOf } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin, sleep } from '../../../kernel/sleep.ts'
 import { checkTransaction } from '../../../platform/checked-transaction.ts'
-import { type Entry, operationsPerTransactionMax } from '../../../platform/engine.ts'
+import { type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { parseTimedKey, timedKey } from '../../../store/due-index.ts'
 import { retryInBackground } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
 import type { Contents } from '../../contents/client.ts'
 import { referenceConditions, type StoredValue } from '../../contents/interface.ts'
-import { operationCountOf, type RunChange, together } from '../runs/client.ts'
+import { callingRun, type RunMention } from '../replay/step.ts'
+import { mayAnyRepeat, operationCountOf, type RunChange, together } from '../runs/client.ts'
 import { keyRetentionMsDefault } from './object-record.ts'
 import { checkCallOptions } from './operation-checks.ts'
-import { deletionsOf } from './rows.ts'
+import { deletionsOf, noteUser } from './rows.ts'
 import { encodeBounded } from './object-state.ts'
 import { type AttemptParts, TransactionAttempt } from './transaction-attempt.ts'
 import type { ObjectTransaction, TransactionOptions } from './object-types.ts'
@@ -52,9 +55,17 @@ export interface TransactionParts extends Omit<AttemptParts, 'drawToken' | 'queu
   onSeen(id?: string): void
 }
 
+interface KeyRow {
+  readonly result: StoredValue
+  /** The runs that have used the key. */
+  readonly users?: readonly RunMention[] | undefined
+}
+
 interface Progress<Result> {
   readonly work: (transaction: ObjectTransaction) => Result | Promise<Result>
   readonly key: string | undefined
+  /** The run that passes the key. */
+  readonly run: RunMention | undefined
   readonly signal: Signal
   attempt: TransactionAttempt
   previous?: TransactionAttempt
@@ -77,7 +88,8 @@ export class Transactions {
     const { key, signal, timeoutMs = defaultTimeoutMs } = options
     const stopper = signalSource()
     const attempt = new TransactionAttempt(this.#parts)
-    const progress: Progress<Result> = { work, key, signal: stopper.signal, attempt, isCommitting: false }
+    const run = key === undefined ? undefined : callingRun()
+    const progress: Progress<Result> = { work, key, run, signal: stopper.signal, attempt, isCommitting: false }
     if (signal?.aborted === true) throw givenUp(progress, signal, timeoutMs)
     const result = this.#repeat(progress)
     try {
@@ -126,7 +138,7 @@ export class Transactions {
     let change = await attempt.prepare()
     if (key !== undefined) {
       const bytes = encodeBounded(result, 'The result of the transaction', 'no')
-      change = together(change, await this.#resultChange(keyPrefix + key, bytes, signal))
+      change = together(change, await this.#resultChange(keyPrefix + key, bytes, progress))
     }
     // Each owner has confirmed its hold after the last call, so there was a moment when all were held.
     if (change.then.length === 0) return result
@@ -138,23 +150,27 @@ export class Transactions {
     throw attempt.failure
   }
 
-  async #earlierResult({ key, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
+  async #earlierResult({ key, run, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
     if (signal.aborted) throw signal.reason
     if (key === undefined) return undefined
     const { member, contents } = this.#parts
     return await retryInBackground(member.clock, signal, async () => {
-      const entry = await member.engine.get(keyPrefix + key)
-      return entry && (await contents.load((decodeRow(entry) as { result: StoredValue }).result, signal))
+      for (;;) {
+        const entry = await member.engine.get(keyPrefix + key)
+        if (entry === undefined) return undefined
+        const row = decodeRow(entry) as KeyRow
+        if (await noteUser(member.engine, entry, row, run)) return await contents.load(row.result, signal)
+      }
     })
   }
 
   /** The change that stores a result under this key, on condition that the row does not exist. */
-  async #resultChange(key: string, bytes: Uint8Array, signal: Signal): Promise<RunChange> {
+  async #resultChange(key: string, bytes: Uint8Array, { run, signal }: Progress<unknown>): Promise<RunChange> {
     const { member, contents } = this.#parts
     const result = await retryInBackground(member.clock, signal, () => contents.store(bytes, key, signal))
     return {
       conditions: [{ kind: 'absent', key }, ...referenceConditions(result, key)],
-      then: [{ kind: 'put', key, value: encodeRow({ result }) }],
+      then: [{ kind: 'put', key, value: encodeRow({ result, ...(run && { users: [run] }) } satisfies KeyRow) }],
     }
   }
 
@@ -183,9 +199,13 @@ export async function removeExpiredTransactions({ engine, clock }: Member): Prom
   // If another member has removed the mark, the key may be in use again.
   const remove = async (mark: Entry): Promise<void> => {
     const { key } = decodeRow(mark) as { key?: string }
+    const entry = key === undefined ? undefined : await engine.get(keyPrefix + key)
+    const isKept = await mayAnyRepeat(engine, entry && tryTo(() => (decodeRow(entry) as KeyRow).users))
+    const later = timedKey(untilPrefix, clock.wallMs() + keyRetentionMsDefault, parseTimedKey(untilPrefix, mark.key).key)
+    const then: Operation[] = isKept ? [{ kind: 'put', key: later, value: mark.value }] : deletionsOf(entry?.key)
     await engine.transact({
-      conditions: [{ kind: 'present', key: mark.key }],
-      then: deletionsOf(mark.key, key && keyPrefix + key),
+      conditions: [{ kind: 'present', key: mark.key }, ...(entry === undefined ? [] : [asRead(entry.key, entry)])],
+      then: [...then, ...deletionsOf(mark.key)],
     })
   }
   for await (const { entries } of pagesOf(engine, untilPrefix)) {

@@ -75,6 +75,10 @@ class FirstCall implements ThreadExecution {
     }))
   }
 
+  get facts(): RunHistory {
+    return this.#history
+  }
+
   get wrapStep(): StepWrapper | undefined {
     return this.#thread.wrapStep
   }

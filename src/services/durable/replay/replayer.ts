@@ -244,6 +244,10 @@ export class Replayer {
     return (this.#output ??= new OutputWriter(this.#outputContext()))
   }
 
+  get facts(): RunHistory {
+    return this.#history
+  }
+
   get wrapStep(): StepWrapper | undefined {
     return this.#thread.wrapStep
   }

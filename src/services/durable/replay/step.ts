@@ -364,6 +364,7 @@ export type StepWrapper = (name: string, context: StepContext, body: () => unkno
 
 /** What other copies of the package may use of a replayer. */
 interface SharedRun extends HasOutput {
+  readonly facts?: Pick<RunHistory, 'key' | 'startedAtMs' | 'generation'>
   readonly wrapStep?: StepWrapper | undefined
   readonly readings?: Readings | undefined
   claimsRejection?(reason: unknown): boolean
@@ -409,6 +410,17 @@ export function callingRunKey(): string | undefined {
   const current = sharedByCopies[stepScopeKey]?.getStore()
   const step = typeof current === 'object' ? current.step : current
   return typeof step === 'function' ? step.run.key : undefined
+}
+
+/** A run between two calls of `step.continueAs`. It is stored with the keys that the run uses. */
+export type RunMention = readonly [key: string, startedAtMs: number, generation: number]
+
+/** The run whose function or step is the caller. */
+export function callingRun(): RunMention | undefined {
+  const current = sharedByCopies[stepScopeKey]?.getStore()
+  const step = typeof current === 'object' ? current.step : current
+  const facts = typeof step === 'function' ? runOf(step)?.facts : undefined
+  return facts && [facts.key, facts.startedAtMs ?? 0, facts.generation ?? 0]
 }
 
 /** Call this for each write that a program asks for, unless a key makes its repetition harmless: see `plain-writes.ts`. */
