@@ -169,7 +169,8 @@ export const errorCodes = {
   'state-refused':
     'The state of a durable object does not fit its schema, would lose a field, or a migration threw; nothing was stored.',
   // Give each call a key of its own.
-  'key-reused': 'The key belongs to a call of another operation, or with another argument.',
+  'key-reused':
+    'The key belongs to a call of another operation, or with another argument, or to a transaction with other calls.',
   // Choose another name, or `replace` the row with the version that `lookup` returns. The row may be one that you
   // cannot see.
   'name-exists': 'The directory already has a row with this name.',

@@ -253,7 +253,13 @@ export class ObjectRecord {
     if (answerName !== undefined) {
       const key = answerPrefixOf(id) + answerName
       const result = await contents.store(bytes, key)
-      const answer: AnswerRow = { operation, ...checksumsOf(input), result, atMs: member.clock.wallMs(), ...(run && { users: [run] }) }
+      const answer: AnswerRow = {
+        operation,
+        ...checksumsOf(input),
+        result,
+        atMs: member.clock.wallMs(),
+        ...(run && { users: [run] }),
+      }
       conditions.push(...referenceConditions(result, key))
       then.push({ kind: 'put', key, value: encodeRow(answer) })
     }

@@ -97,6 +97,9 @@ export type TransactionClient<Ops extends Operations> = {
 
 /** `timeoutMs` covers all attempts. */
 export interface TransactionOptions extends Pick<CallOptions, 'signal' | 'timeoutMs'> {
-  /** If a transaction with this key has been committed in the system, its result is returned. 1 to 255 characters. */
+  /**
+   * If a transaction with this key has been committed in the system, its result is returned. If the function makes other calls
+   * than that one did, it fails with `key-reused`. 1 to 255 characters.
+   */
   readonly key?: string | undefined
 }

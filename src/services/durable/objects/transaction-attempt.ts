@@ -12,6 +12,7 @@ import { encode } from '../../../base/codec/codec.ts'
 import { unlessPrinted } from '../../../base/logged.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { anyOutage, isTemporary } from '../../../base/temporary-errors.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { optionsUnder } from '../../../kernel/calls/call-spans.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type Client, clientOf, type ObjectService, type Operations } from '../../../kernel/service.ts'
@@ -22,6 +23,7 @@ import type { Resource } from '../../naming/resources/interface.ts'
 import { type ObjectOwners, type OwnerOperations, refOf } from './interface.ts'
 import { checkHasState, type ObjectOperation, operationsOf, resultOf } from './operation-checks.ts'
 import type { TransactionClient } from './object-types.ts'
+import { type MadeCall, madeCallOf } from './transaction-calls.ts'
 import type { AttemptQueue } from './waiting-calls.ts'
 
 /** Each object takes two of the engine's conditions. This many also fit etcd's default limit. */
@@ -51,6 +53,8 @@ interface Held extends Participant {
 export class TransactionAttempt {
   /** The objects that the function has asked for, by id. */
   readonly used = new Map<string, Participant>()
+  /** The calls that the function has made. Set if the transaction has a key. */
+  calls: MadeCall[] | undefined
   /** Why this attempt cannot commit, even if the function has caught the error. */
   failure: CardumenError | undefined
   /** The object that the attempt is waiting for. */
@@ -97,7 +101,14 @@ export class TransactionAttempt {
             `${operation.refusal.subject} takes no options in a transaction; pass them to system.transaction.`,
           )
         const input = encode(argument)
-        return await this.#inOrder(() => this.#call(service, target, operation, input))
+        const made = this.calls && madeCallOf(target, operation, input)
+        if (made !== undefined) this.calls?.push(made)
+        try {
+          return await this.#inOrder(() => this.#call(service, target, operation, input, made))
+        } catch (error) {
+          if (made !== undefined) made.error = attempt(() => encode(error))
+          throw error
+        }
       }
       const call = (argument: unknown, options?: unknown): Promise<unknown> => {
         const isInTime = this.#takesCalls
@@ -157,12 +168,14 @@ export class TransactionAttempt {
     target: ResourceTarget,
     use: ObjectOperation,
     input: Uint8Array,
+    made: MadeCall | undefined,
   ): Promise<unknown> {
     this.#checkMayContinue()
     const { resources } = this.#parts
     const resource =
       resources.cached(target, 'object', use) ?? (await resources.open(target, 'object', use, this.#options))
     this.used.set(resource.id, { service, resource })
+    if (made !== undefined) made.id = resource.id
     if (this.used.size > objectsPerTransactionMax) {
       this.failure = new CardumenError(
         'transaction-too-large',
@@ -185,6 +198,7 @@ export class TransactionAttempt {
         ? owner.callHeld(request, this.#options)
         : within(span, () => owner.callHeld(request, optionsUnder(span, this.#options))),
     )
+    if (made !== undefined) made.result = result
     if (result !== undefined) return resultOf(use, result)
     this.failure = new CardumenError('try-again', `The guard of ${use.operation} of ${resource.path} did not hold.`)
     throw this.failure

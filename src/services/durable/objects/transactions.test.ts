@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { slow } from '../../../../test/support/effort.ts'
-import { CardumenError } from '../../../base/cardumen-error.ts'
+import { fc } from '../../../../test/support/seeded-properties.ts'
+import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { defineService } from '../../../kernel/service.ts'
 import { step } from '../../../node/jobs/imported-step.ts'
 import type { TransactionResult } from '../../../platform/engine.ts'
@@ -106,7 +107,11 @@ describe('a transaction', () => {
           await system.serve(work)
           const shop = system.open(work)
           await shop.job('shared', false)
-          const runs = [await shop.order.start(), await shop.job.start('own', true), await shop.job.start('shared', true)]
+          const runs = [
+            await shop.order.start(),
+            await shop.job.start('own', true),
+            await shop.job.start('shared', true),
+          ]
           for (const run of runs) await assert.rejects(run.result())
           const sweepOnDay = async (day: number): Promise<void> => {
             world.inject({ kind: 'clock-offset', atMs: 0, member: 'm1', offsetMs: day * 86_400_000 })
@@ -125,6 +130,36 @@ describe('a transaction', () => {
       { members: 1, hosts: 1, sites: 1 },
     ),
   )
+
+  it('under a key that is taken gets the first result if it makes the same calls, and is refused otherwise', async () => {
+    const call = fc.tuple(fc.constantFrom('/a', '/b'), fc.constantFrom(0, 1, -1_000))
+    const calls = fc.array(call, { minLength: 1, maxLength: 2 })
+    type Calls = readonly (readonly [path: string, sum: number])[]
+    const workOf =
+      (list: Calls) =>
+      async ({ open }: ObjectTransaction) => {
+        const results = [await open(Purse, '/a').balance()]
+        for (const [path, sum] of list)
+          results.push(await open(Purse, path).add(sum).catch(recoverWith(-1, 'state-refused')))
+        // This argument differs unless the function gets the first answers again.
+        return await open(Purse, '/sums').add(results.reduce((left, right) => left + right))
+      }
+    const property = fc.property(fc.array(fc.tuple(calls, calls), { minLength: 8, maxLength: 8 }), (pairs) =>
+      play(async (system) => {
+        for (const [at, [first, second]] of pairs.entries()) {
+          const transact = (list: Calls) => system.transaction(workOf(list), { key: `k${at}` })
+          const result = await transact(first)
+          const before = await balances(system)
+          const isSame = String(first.map(String).toSorted()) === String(second.map(String).toSorted())
+          assert.equal(await transact(second).catch(recoverWith('refused', 'key-reused')), isSame ? result : 'refused')
+          const onlyBegins = system.transaction(({ open }) => open(Purse, '/a').balance(), { key: `k${at}` })
+          await assert.rejects(onlyBegins, { code: 'key-reused', executed: 'no' })
+          assert.deepEqual([await transact(first), await balances(system)], [result, before])
+        }
+      }),
+    )
+    await fc.assert(property, { numRuns: 1 })
+  })
 
   it('is not repeated when the answer to its commit is lost', () =>
     play(async (system) => {

@@ -4,7 +4,7 @@
  *
  * That commit also writes the rows that show that it has happened:
  *
- *     object/transaction/key/KEY            the result of a transaction with a key
+ *     object/transaction/key/KEY            the result and the calls of a transaction with a key
  *     object/transaction/until/TIME/TOKEN   one commit and its key, if any; both rows are removed after TIME,
  *                                          unless a run can still repeat the transaction
  *
@@ -37,6 +37,7 @@ import { checkCallOptions } from './operation-checks.ts'
 import { deletionsOf, noteUser } from './rows.ts'
 import { encodeBounded } from './object-state.ts'
 import { type AttemptParts, TransactionAttempt } from './transaction-attempt.ts'
+import { checkRepetition, encodeCalls } from './transaction-calls.ts'
 import type { ObjectTransaction, TransactionOptions } from './object-types.ts'
 import { AttemptQueue, attemptsAtOnceMax } from './waiting-calls.ts'
 
@@ -57,6 +58,8 @@ export interface TransactionParts extends Omit<AttemptParts, 'drawToken' | 'queu
 
 interface KeyRow {
   readonly result: StoredValue
+  /** See `transaction-calls.ts`. Unset in older rows. */
+  readonly calls?: StoredValue
   /** The runs that have used the key. */
   readonly users?: readonly RunMention[] | undefined
 }
@@ -133,6 +136,7 @@ export class Transactions {
   async #try<Result>(progress: Progress<Result>): Promise<Result> {
     const { work, key, signal, attempt, previous } = progress
     if (signal.aborted) throw signal.reason
+    if (key !== undefined) attempt.calls = []
     await attempt.begin(previous?.expected ?? [])
     const result = await work({ open: (service, target) => attempt.open(service, target) })
     let change = await attempt.prepare()
@@ -150,27 +154,31 @@ export class Transactions {
     throw attempt.failure
   }
 
-  async #earlierResult({ key, run, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
+  /** @throws CardumenError `key-reused`. */
+  async #earlierResult({ work, key, run, signal }: Progress<unknown>): Promise<Uint8Array | undefined> {
     if (signal.aborted) throw signal.reason
     if (key === undefined) return undefined
-    const { member, contents } = this.#parts
+    const { member, contents, resources } = this.#parts
     return await retryInBackground(member.clock, signal, async () => {
       for (;;) {
         const entry = await member.engine.get(keyPrefix + key)
         if (entry === undefined) return undefined
         const row = decodeRow(entry) as KeyRow
+        if (row.calls !== undefined) await checkRepetition(resources, key, await contents.load(row.calls, signal), work)
         if (await noteUser(member.engine, entry, row, run)) return await contents.load(row.result, signal)
       }
     })
   }
 
   /** The change that stores a result under this key, on condition that the row does not exist. */
-  async #resultChange(key: string, bytes: Uint8Array, { run, signal }: Progress<unknown>): Promise<RunChange> {
+  async #resultChange(key: string, bytes: Uint8Array, { attempt, run, signal }: Progress<unknown>): Promise<RunChange> {
     const { member, contents } = this.#parts
-    const result = await retryInBackground(member.clock, signal, () => contents.store(bytes, key, signal))
+    const store = (value: Uint8Array): Promise<StoredValue> =>
+      retryInBackground(member.clock, signal, () => contents.store(value, key, signal))
+    const [result, calls] = await Promise.all([store(bytes), store(encodeCalls(attempt.calls ?? []))])
     return {
-      conditions: [{ kind: 'absent', key }, ...referenceConditions(result, key)],
-      then: [{ kind: 'put', key, value: encodeRow({ result, ...(run && { users: [run] }) } satisfies KeyRow) }],
+      conditions: [{ kind: 'absent', key }, ...referenceConditions(result, key), ...referenceConditions(calls, key)],
+      then: [{ kind: 'put', key, value: encodeRow({ result, calls, ...(run && { users: [run] }) } satisfies KeyRow) }],
     }
   }
 
@@ -201,7 +209,11 @@ export async function removeExpiredTransactions({ engine, clock }: Member): Prom
     const { key } = decodeRow(mark) as { key?: string }
     const entry = key === undefined ? undefined : await engine.get(keyPrefix + key)
     const isKept = await mayAnyRepeat(engine, entry && tryTo(() => (decodeRow(entry) as KeyRow).users))
-    const later = timedKey(untilPrefix, clock.wallMs() + keyRetentionMsDefault, parseTimedKey(untilPrefix, mark.key).key)
+    const later = timedKey(
+      untilPrefix,
+      clock.wallMs() + keyRetentionMsDefault,
+      parseTimedKey(untilPrefix, mark.key).key,
+    )
     const then: Operation[] = isKept ? [{ kind: 'put', key: later, value: mark.value }] : deletionsOf(entry?.key)
     await engine.transact({
       conditions: [{ kind: 'present', key: mark.key }, ...(entry === undefined ? [] : [asRead(entry.key, entry)])],

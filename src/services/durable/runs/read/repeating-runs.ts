@@ -9,7 +9,10 @@ import { generationOf, readableRunOf, type RunRow } from '../state/rows.ts'
 const usersMax = 16
 
 /** The users of a key after this run has used it. Undefined if that changes nothing. */
-export function withUser(users: readonly RunMention[] | undefined, run: RunMention | undefined): RunMention[] | undefined {
+export function withUser(
+  users: readonly RunMention[] | undefined,
+  run: RunMention | undefined,
+): RunMention[] | undefined {
   if (run === undefined || users?.some((user) => user.every((part, at) => part === run[at])) === true) return undefined
   const all = [...(users ?? []), run]
   return all.length > usersMax ? all.toSpliced(1, 1) : all
