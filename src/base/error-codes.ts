@@ -210,9 +210,9 @@ export const errorCodes = {
   // Declare it idempotent if it may run again.
   'worker-exited': 'The worker that ran the job exited or ran out of memory; it was replaced.',
   // Call the function with `start`; do not nest steps; await each call of a transaction; use `jobSystem()` only in a
-  // job.
+  // job. Move [a write or a lock](docs/guides/durable/system-in-a-step.md#writes-between-steps) into a step.
   'not-durable':
-    'A step was reached outside of a durable run or inside another step, or an effect came too late for its commit.',
+    'A step was reached outside of a durable run or inside another step, or an effect came between steps or too late for its commit.',
   // Catch the error, and find out in another step what happened.
   'step-interrupted': 'A step marked once was cut off; it may have taken effect, and does not run again.',
   // Move all input and output into steps. A retry also gets this code if it would

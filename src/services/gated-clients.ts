@@ -1,13 +1,13 @@
 /** The methods of a system's clients that wait while it joins again. Runs, jobs and segments use the gate themselves. */
 import { type MemberGate, openGate } from '../store/member-gate.ts'
 import type { RequestOptions } from '../store/engine-request.ts'
-import { noteWrite } from './durable/replay/step.ts'
+import { beginHold, checkWrite, isBetweenSteps } from './durable/replay/step.ts'
 
 /** Maps each method to the index of its options argument. */
 interface Methods<Name extends PropertyKey> {
   readonly calls: { readonly [Key in Name]?: number }
   readonly streams?: { readonly [Key in Name]?: number }
-  /** The methods that a durable function must call in a step, under the name that reports give the client. */
+  /** The methods that a durable function must call in a step, under the name that refusals give the client. */
   readonly writes?: Readonly<Record<string, readonly Name[]>>
   /** Getters that return a promise. */
   readonly getters?: readonly Name[]
@@ -141,7 +141,7 @@ export function gated<Client extends object>(
   { calls, streams = {}, getters = [], writes = {} }: Methods<keyof NoInfer<Client>>,
 ): Client {
   for (const [subject, names] of Object.entries(writes))
-    for (const name of names) noteCalls(client, subject, String(name))
+    for (const name of names) checkCalls(client, subject, String(name))
   if (gate === openGate) return client
   for (const [name, position] of Object.entries({ ...calls, ...streams }) as [string, number][]) {
     const method = Reflect.get(client, name) as (...args: unknown[]) => never
@@ -160,11 +160,39 @@ export function gated<Client extends object>(
   return client
 }
 
-function noteCalls(client: object, subject: string, name: string): void {
+function checkCalls(client: object, subject: string, name: string): void {
   const method = Reflect.get(client, name) as (...args: unknown[]) => unknown
   const value = (...args: unknown[]): unknown => {
-    noteWrite(subject, name)
+    try {
+      checkWrite(subject, name)
+    } catch (refusal) {
+      return Promise.reject(refusal as Error)
+    }
     return method.apply(client, args)
   }
   Object.defineProperty(client, name, { value, writable: true, configurable: true })
+}
+
+type Take = (options?: never) => Promise<{ readonly isReleased: boolean; release(): void }>
+
+/** Tells a durable function's run of the grants that it takes between steps. Replaces the methods in place. */
+export function withCheckedHolds<Client extends Record<'holdAsync' | 'acquireAsync', Take>>(
+  client: Client,
+  kind: 'lock' | 'semaphore',
+  target: unknown,
+): Client {
+  for (const name of ['holdAsync', 'acquireAsync'] as const) {
+    const take = client[name].bind(client) as Take
+    const takeBetweenSteps: Take = async (options) => {
+      const hold = beginHold(kind, target)
+      try {
+        return (hold.grant = await take(options))
+      } finally {
+        hold.isOver = hold.grant === undefined
+      }
+    }
+    const value: Take = (options) => (isBetweenSteps() ? takeBetweenSteps(options) : take(options))
+    Object.defineProperty(client, name, { value, writable: true, configurable: true })
+  }
+  return client
 }

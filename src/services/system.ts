@@ -50,7 +50,7 @@ import { consuming } from './files/consuming.ts'
 import type { Directory } from './naming/directory/client.ts'
 import { directoryIdentity } from './naming/directory/interface.ts'
 import type { MemberGate } from '../store/member-gate.ts'
-import { gated, methodsOf } from './gated-clients.ts'
+import { gated, methodsOf, withCheckedHolds } from './gated-clients.ts'
 import { Memberships } from './memberships.ts'
 import { mayBeFile } from './naming/file-objects.ts'
 import type { SystemEnvironment, Wiring } from './wiring.ts'
@@ -97,7 +97,7 @@ import type {
   TopicMessage,
 } from './coordination/topics/interface.ts'
 import type { WorkOff } from './work-off.ts'
-import { noteWrite } from './durable/replay/step.ts'
+import { beginHold, checkWrite } from './durable/replay/step.ts'
 
 /** Reads what was done to names and capabilities. */
 export interface AuditReader {
@@ -380,7 +380,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `option-invalid`, also for dependencies in a circle; `right-missing`, `module-failed`.
    */
   async keep(path: string, module: ModuleUrl, options?: KeepOptions): Promise<ServiceDescription> {
-    noteWrite('system', 'keep')
+    checkWrite('system', 'keep')
     return await this.#gate.call(options, async (rest) =>
       (await this.#wiring.kept.client()).keep(path, module, rest, this.environment),
     )
@@ -420,13 +420,13 @@ export class System implements AsyncDisposable {
    * Creates a durable object with its first state, unless it exists, and resolves to its capability.
    * @throws CardumenError `right-missing`, `wrong-kind`, `state-refused`; `timed-out` if no member serves the service.
    */
-  createObject(
+  async createObject(
     service: ObjectService,
     path: string,
     options?: { readonly signal?: Signal; readonly timeoutMs?: number },
   ): Promise<Capability> {
-    noteWrite('system', 'createObject')
-    return this.#gate.call(options, (rest) => this.#wiring.objects.create(service, path, rest))
+    checkWrite('system', 'createObject')
+    return await this.#gate.call(options, (rest) => this.#wiring.objects.create(service, path, rest))
   }
 
   /**
@@ -434,12 +434,12 @@ export class System implements AsyncDisposable {
    * serialisable. After a conflict `work` runs again, so it should have no other effects.
    * @throws what `work` throws; CardumenError `transaction-too-large`, `timed-out`, `cancelled`.
    */
-  transaction<Result>(
+  async transaction<Result>(
     work: (transaction: ObjectTransaction) => Result | Promise<Result>,
     options?: TransactionOptions,
   ): Promise<Result> {
-    if (options?.key === undefined) noteWrite('system', 'transaction')
-    return this.#gate.call(options, (rest) => this.#wiring.objects.transactions.run(work, rest))
+    if (options?.key === undefined) checkWrite('system', 'transaction')
+    return await this.#gate.call(options, (rest) => this.#wiring.objects.transactions.run(work, rest))
   }
 
   /** Starts runs of a work, which any member that serves it executes. */
@@ -495,7 +495,7 @@ export class System implements AsyncDisposable {
    * capability that opens the object afterwards. By then the revocation is durable if the server's identity is kept.
    */
   async revoke(capability: Capability, options: RevokeOptions = {}): Promise<Capability> {
-    noteWrite('system', 'revoke')
+    checkWrite('system', 'revoke')
     checkRevokeOptions(options)
     const { branch } = options
     const standard = this.standard(capability)
@@ -630,17 +630,17 @@ export class System implements AsyncDisposable {
    * It replaces an earlier schedule of this path, and is on disk when this resolves.
    * @throws CardumenError `option-invalid`, also for a pattern that never fires; `right-missing`, `module-failed`.
    */
-  schedule<Params extends unknown[]>(
+  async schedule<Params extends unknown[]>(
     target: string | Capability,
     pattern: string | ScheduleInterval,
     remote: ScheduledFunction<Params>,
     ...[options]: OptionsFor<Params>
   ): Promise<Schedule> {
-    noteWrite('system', 'schedule')
-    const declared = this.#gate.call(options, (rest) =>
+    checkWrite('system', 'schedule')
+    const declared = await this.#gate.call(options, (rest) =>
       this.#wiring.schedules.declare(target, pattern, remote, rest ?? {}),
     )
-    return this.#memberships.mayRejoin ? declared.then(() => this.#scheduleAt(target, true)) : declared
+    return this.#memberships.mayRejoin ? this.#scheduleAt(target, true) : declared
   }
 
   /** The schedules, whichever process has declared them. */
@@ -663,7 +663,7 @@ export class System implements AsyncDisposable {
    * It is not durable: `open` starts a durable run, and `runs` finds it. For another executable than Node, use `exec`.
    */
   async run(module: string | { readonly href: string }, options: ProgramOptions = {}): Promise<RemoteProgram> {
-    noteWrite('system', 'run')
+    checkWrite('system', 'run')
     checkOptionNames('run', options, [
       ...programOptionNames,
       'kind',
@@ -708,7 +708,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `executable-unavailable`, `name-unknown`, `option-invalid`, `cancelled`.
    */
   async exec(file: string, options: ExecOptions = {}): Promise<RemoteProgram> {
-    noteWrite('system', 'exec')
+    checkWrite('system', 'exec')
     checkOptionNames('exec', options, [
       ...programOptionNames,
       'arch',
@@ -759,7 +759,11 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   lock(target: string | Capability): SystemLock {
-    return gated(this.#gate, this.#wiring.lock(target, 'lock', 1), methodsOf.lock)
+    return this.#lock(target, 'lock', 1)
+  }
+
+  #lock(target: string | Capability, kind: 'lock' | 'semaphore', units: number): SystemSemaphore {
+    return withCheckedHolds(gated(this.#gate, this.#wiring.lock(target, kind, units), methodsOf.lock), kind, target)
   }
 
   /** A semaphore that starts with no units signals: any member may release, and a member's death returns nothing. */
@@ -777,7 +781,7 @@ export class System implements AsyncDisposable {
     const { recover = units !== 0 } = options
     checkFlag('recover', recover)
     return recover
-      ? gated(this.#gate, this.#wiring.lock(target, 'semaphore', units), methodsOf.lock)
+      ? this.#lock(target, 'semaphore', units)
       : gated(this.#gate, this.#wiring.signallingSemaphore(target, units), methodsOf.signallingSemaphore)
   }
 
@@ -801,10 +805,15 @@ export class System implements AsyncDisposable {
     work: (term: Term) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     checkOptionNames('lead', options, ['signal', 'priority'])
-    return await this.#memberships.repeat(options.signal, ({ member, leaders }) => {
-      member.reach.beginServing()
-      return leaders.lead(target, options, work)
-    })
+    const hold = beginHold('leadership of', target)
+    try {
+      return await this.#memberships.repeat(options.signal, ({ member, leaders }) => {
+        member.reach.beginServing()
+        return leaders.lead(target, options, work)
+      })
+    } finally {
+      hold.isOver = true
+    }
   }
 
   /** The leader, as last seen; undefined if there is none, or it is making way for a higher priority. */
@@ -826,9 +835,9 @@ export class System implements AsyncDisposable {
    * Resolves when the message is on disk. Waits for an engine that is away, by default for 30 seconds.
    * @throws CardumenError `input-refused`, `too-large`, `right-missing`, `timed-out`, `cancelled`, `disk-full`.
    */
-  publish<Input>(topic: Topic<Input, unknown>, message: NoInfer<Input>, options?: PublishOptions): Promise<void> {
-    if (options?.id === undefined) noteWrite('system', 'publish')
-    return this.#gate.call(options, (rest) => this.#wiring.topics.publish(topic, message, rest))
+  async publish<Input>(topic: Topic<Input, unknown>, message: NoInfer<Input>, options?: PublishOptions): Promise<void> {
+    checkWrite('system', 'publish')
+    await this.#gate.call(options, (rest) => this.#wiring.topics.publish(topic, message, rest))
   }
 
   /**

@@ -24,7 +24,7 @@ import { Versions } from './durable/runs/code/module-versions.ts'
 import { namesToRow } from './naming/directory/client.ts'
 import { readRoot } from './naming/directory/root.ts'
 import { checkTarget } from './naming/resources/interface.ts'
-import { noteWrite } from './durable/replay/step.ts'
+import { checkWrite } from './durable/replay/step.ts'
 import { QueuePaths } from './queue-paths.ts'
 
 /** Members draw their incarnations from the engine's revisions, which stay below this. */
@@ -95,7 +95,7 @@ export class ThinClient {
 
   async publish(topic: Topic, message: unknown, options: PublishOptions = {}): Promise<void> {
     checkTopic('publish', topic)
-    if (options.id === undefined) noteWrite('client', 'publish')
+    checkWrite('client', 'publish')
     const path = pathOf('topic', topic.target)
     const prepare = stagedPublishOf(outgoingOf(topic, message, options), () => path)
     if (options.transaction !== undefined) {

@@ -49,7 +49,7 @@ import { type OwnerParts, serveObjects } from './server.ts'
 import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './object-types.ts'
 import { WaitingCalls } from './waiting-calls.ts'
-import { callingRun, noteWrite } from '../replay/step.ts'
+import { callingRun, checkWrite } from '../replay/step.ts'
 
 export { objectKeyOf } from './rows.ts'
 export type { ObjectHandlers, ObjectServeOptions } from './object-types.ts'
@@ -192,7 +192,7 @@ export class Objects {
     given: ObjectCallOptions,
   ): Promise<unknown> {
     if (given !== noOptions) checkCallOptions(subject, given)
-    if (!operation.reads && given.key === undefined) noteWrite('object', operation.operation)
+    if (!operation.reads && given.key === undefined) checkWrite('object', operation.operation)
     const input = encode(argument)
     const run = given.key === undefined ? undefined : callingRun()
     let resource = this.#parts.resources.cached(target, 'object', operation)

@@ -10,8 +10,9 @@ import type { RunHistory } from '../../../platform/journal.ts'
 import { Activities, type Activity, type ActivityListener, onActivityKey } from './activities.ts'
 import { AttemptTimer } from './attempt-timer.ts'
 import { callWithInput, type DurableFunction, type Returned } from './function-call.ts'
-import { isPinned } from './function-flags.ts'
+import { hasDeclaredSteps, isPinned } from './function-flags.ts'
 import { OutputWriter } from './output-writer.ts'
+import { PlainEffects, type PlainHold } from './plain-effects.ts'
 import { wrapRaces } from './races.ts'
 import { Readings } from './function-readings.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
@@ -47,8 +48,8 @@ class FirstCall implements ThreadExecution {
   #returned: Returned | undefined
   /** Activities that began before the replayer was created. */
   #activities: Activities<undefined> | undefined
-  /** Likewise for writes. */
-  #writes: Set<string> | undefined
+  /** Likewise for writes and locks. */
+  #effects: PlainEffects | undefined
   #readings: Readings | undefined
   #output: OutputWriter | undefined
   #isEnded = false
@@ -90,8 +91,13 @@ class FirstCall implements ThreadExecution {
   }
 
   onWrite(name: string): void {
-    if (this.#replayer === undefined) (this.#writes ??= new Set()).add(name)
-    else this.#replayer.onWrite(name)
+    if (this.#replayer !== undefined || hasDeclaredSteps(this.#called)) this.#needReplayer().onWrite(name)
+    else (this.#effects ??= new PlainEffects()).addWrite(name)
+  }
+
+  onHold(hold: PlainHold): void {
+    if (this.#replayer === undefined) (this.#effects ??= new PlainEffects()).addHold(hold)
+    else this.#replayer.onHold(hold)
   }
 
   /** Without a replayer, no step can have caused the rejection. */
@@ -162,8 +168,7 @@ class FirstCall implements ThreadExecution {
     if (this.#isEnded) replayer.close()
     for (const { activity } of this.#activities?.open() ?? []) this.onActivity(activity)
     if (this.#called !== undefined) replayer.onCalled(this.#called, this.#timer)
-    for (const name of this.#writes ?? []) replayer.onWrite(name)
-    if (this.#readings !== undefined) replayer.adoptReadings(this.#readings)
+    replayer.adoptPlainWork(this.#readings, this.#effects)
     if (this.#output !== undefined) replayer.adoptOutput(this.#output)
     if (this.#returned !== undefined) replayer.onReturned(this.#returned)
     return replayer

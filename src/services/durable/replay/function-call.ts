@@ -28,11 +28,11 @@ import {
   type PendingStep,
 } from './live-steps.ts'
 import { withCarriedValue } from './child-value.ts'
-import { classesOf, hasDeclaredCleanups, schemaOf } from './function-flags.ts'
+import { classesOf, hasDeclaredCleanups, hasDeclaredSteps, schemaOf } from './function-flags.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
 import { type AwaitClocks, PlainAwaits } from './plain-awaits.ts'
-import { PlainWrites } from './plain-writes.ts'
+import { PlainEffects, type PlainHold, refusalOfHold, refusalOfWrite } from './plain-effects.ts'
 import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './branch-scopes.ts'
@@ -156,8 +156,11 @@ export class FunctionCall {
   skipped: SkippedSteps | undefined
   /** A step that it has asked for after a retry, although that has followed an undone one. */
   staleStep: StepIdentity | undefined
+  /** Created by the first write or lock outside of a step. */
+  effects: PlainEffects | undefined
   readonly #root: Cancellable = {}
-  #writes: PlainWrites | undefined
+  /** Its journal or its declaration says so. */
+  #isKnownToHaveSteps: boolean
   #refusals = 0
   #latestOutcomeAtMs = 0
   readonly #races = new RaceTracker()
@@ -171,6 +174,7 @@ export class FunctionCall {
   constructor(history: RunHistory, caller: Caller) {
     this.#run = currentRunOf(history)
     this.#carried = history.carried
+    this.#isKnownToHaveSteps = history.journal.some((entry) => 'type' in entry)
     this.#caller = caller
     this.live = new LiveSteps(history, caller)
     this.pending = new PendingSteps(this.live)
@@ -197,6 +201,7 @@ export class FunctionCall {
     if (!this.live.areCleanupsDeclared)
       this.undeclared = new UndeclaredCleanups(this.#root, this.#caller.errors, this.remarks)
     this.live.values.classes = classesOf(target)
+    this.#isKnownToHaveSteps ||= hasDeclaredSteps(target)
     this.target = workTargetOf(target)
     this.name = this.target?.functionName ?? target.name
   }
@@ -224,20 +229,28 @@ export class FunctionCall {
       this.returned = returned
       this.changePhase({ kind: 'error' in returned ? 'threw' : 'returned' })
       this.askedAtReturn = this.askedCount
-      if ('error' in returned && this.askedCount > 0) this.#reportWrites()
+      this.effects?.onEnded(this.askedCount > 0)
       this.undeclared?.onEnded(undefined, 'error' in returned ? returned.error : undefined)
     }
     this.#caller.onChange()
   }
 
+  /** @throws CardumenError `not-durable` if the run has steps. */
   onWrite(name: string): void {
-    this.#writes ??= new PlainWrites()
-    this.#writes.add(name)
-    if (this.pending.size > 0) this.#reportWrites()
+    if (this.askedCount === 0 && !this.#isKnownToHaveSteps) return (this.effects ??= new PlainEffects()).addWrite(name)
+    const refusal = refusalOfWrite(name)
+    // The function may catch the error, or not await the write.
+    if (!this.remarks.includes(refusal.message)) this.remarks.push(refusal.message)
+    this.#expectRejections()
+    throw refusal
   }
 
-  #reportWrites(): void {
-    if (this.#writes !== undefined) this.remarks.push(...this.#writes.report(this.name, this.#run.key))
+  /** @throws CardumenError `not-durable` if a step is pending. */
+  onHold(hold: PlainHold): void {
+    const [step] = this.pending.values()
+    if (step === undefined) return (this.effects ??= new PlainEffects()).addHold(hold)
+    this.#expectRejections()
+    throw refusalOfHold(hold, labelOf(step.identity))
   }
 
   onBranchEnded(branch: Branch, end: Returned): void {
@@ -399,6 +412,7 @@ export class FunctionCall {
 
   #ask(name: string, asked: StepRequest, site: Site): Promise<unknown> {
     if (this.isLeft) return never()
+    this.effects?.checkStep(name)
     const request = 'target' in asked ? withCarriedValue(asked, this.target, this.#carried) : asked
     const cancelled = this.#cancelledAround(site)
     const cancellation = cancelled[0]?.cancellation
@@ -419,7 +433,6 @@ export class FunctionCall {
     if (this.returned === undefined) this.failed.onAsked()
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
     this.undos?.onAsked(step, step.isRepeatable)
-    this.#reportWrites()
     this.askedCount++
     this.progress++
     return promise

@@ -73,6 +73,7 @@ import { Patches } from './patch-answers.ts'
 import { isCleanup, isShielded, isUncancellable, messagesOf, type PendingSteps } from './pending-steps.ts'
 import { isPinned } from './function-flags.ts'
 import { cleanupOf, hasFailed, remarkOf, type Settling } from './phase.ts'
+import type { PlainEffects, PlainHold } from './plain-effects.ts'
 import { mayHaveLost } from './races.ts'
 import { Readings } from './function-readings.ts'
 import { type Mismatch, RecordMatch } from './record-match.ts'
@@ -252,8 +253,13 @@ export class Replayer {
     return this.#thread.wrapStep
   }
 
+  /** What outlives an ended function, such as a timer, is never replayed. */
   onWrite(name: string): void {
-    this.#call.onWrite(name)
+    if (!this.#turns.isStopped || this.#call.returned === undefined) this.#call.onWrite(name)
+  }
+
+  onHold(hold: PlainHold): void {
+    if (!this.#turns.isStopped) this.#call.onHold(hold)
   }
 
   /** Undefined after the execution, for the timers and listeners that the function has left behind. */
@@ -261,9 +267,10 @@ export class Replayer {
     return this.#turns.isStopped ? undefined : this.#readings
   }
 
-  /** Call this if the function has read values before it had a replayer. */
-  adoptReadings(readings: Readings): void {
-    this.#readings = readings
+  /** Takes over what the function has read and done before it had a replayer. */
+  adoptPlainWork(readings: Readings | undefined, effects: PlainEffects | undefined): void {
+    this.#readings = readings ?? this.#readings
+    this.#call.effects = effects
   }
 
   /** Call this after `onCalled`, if the function has output already. */

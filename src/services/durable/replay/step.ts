@@ -16,6 +16,7 @@ import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
 import type { RetentionByOutcome } from '../../../platform/run-retention.ts'
 import type { System } from '../../system.ts'
 import type { Readings } from './function-readings.ts'
+import type { PlainHold } from './plain-effects.ts'
 
 /** What the body of a step gets. */
 export interface StepContext {
@@ -369,6 +370,7 @@ interface SharedRun extends HasOutput {
   readonly readings?: Readings | undefined
   claimsRejection?(reason: unknown): boolean
   onWrite?(name: string): void
+  onHold?(hold: PlainHold): void
 }
 
 /** Undefined for a stand-in, such as a `step` that a test has made. */
@@ -405,6 +407,11 @@ export function isInBody(): boolean {
   return typeof sharedByCopies[stepScopeKey]?.getStore() === 'object'
 }
 
+/** Whether the caller is a durable function, outside of its bodies. */
+export function isBetweenSteps(): boolean {
+  return typeof sharedByCopies[stepScopeKey]?.getStore() === 'function'
+}
+
 /** The key of the run whose code is the caller. A handler of uncaught errors counts as the code that has thrown. */
 export function callingRunKey(): string | undefined {
   const current = sharedByCopies[stepScopeKey]?.getStore()
@@ -423,10 +430,24 @@ export function callingRun(): RunMention | undefined {
   return facts && [facts.key, facts.startedAtMs ?? 0, facts.generation ?? 0]
 }
 
-/** Call this for each write that a program asks for, unless a key makes its repetition harmless: see `plain-writes.ts`. */
-export function noteWrite(subject: string, method: string): void {
+/**
+ * Call this before each write that a program asks for, unless its key lasts as long as the run: see `plain-effects.ts`.
+ * @throws CardumenError `not-durable` between the steps of a run.
+ */
+export function checkWrite(subject: string, method: string): void {
   const step = sharedByCopies[stepScopeKey]?.getStore()
   if (typeof step === 'function') runOf(step)?.onWrite?.(`${subject}.${method}`)
+}
+
+/**
+ * Call this before a program takes a lock, and keep the result up to date.
+ * @throws CardumenError `not-durable` while a step is pending.
+ */
+export function beginHold(kind: string, target: unknown): PlainHold {
+  const step = sharedByCopies[stepScopeKey]?.getStore()
+  const hold = { label: `the ${kind} ${typeof target === 'string' ? target : '(a capability)'}` }
+  if (typeof step === 'function') runOf(step)?.onHold?.(hold)
+  return hold
 }
 
 /** Calls `work` as code that belongs to no run. */
