@@ -8,6 +8,7 @@ import type { Arrival } from '../../../src/platform/journal.ts'
 import type { StepContext } from '../../../src/services/durable/replay/step.ts'
 import { step } from '../../../src/node/jobs/imported-step.ts'
 import { slow } from '../../support/effort.ts'
+import { testRun } from '../../../src/testing/test-run.ts'
 import { errorOf, resultOf } from './owned-run.ts'
 import { exportedChild, type Main, VirtualRun } from './virtual-run.ts'
 
@@ -304,6 +305,61 @@ describe('a function that returns without awaiting', () => {
     for (const _ of [1, 2]) assert.partialDeepStrictEqual(await run.finish(), { kind: 'done', unfinished })
     assert.deepEqual(ran.toSorted(), ['a', 'b', 'c', 'd'])
     assert.partialDeepStrictEqual(run.journal, [{ kind: 'child', key: 'run/part' }])
+  })
+
+  const rest = (): Promise<void> => step.sleep('rest', 60_000)
+  const restLater = async (): Promise<void> => await rest()
+  const quick = (): Promise<number> => step('quick', () => 1)
+  const waits: Record<string, () => Promise<unknown>> = {
+    'a sleep': rest,
+    'a child': () => step.call('part', async () => await rest()),
+    'a Promise.all': () => Promise.all([rest(), quick()]),
+    'a Promise.race': () => Promise.race([rest(), step.receive('never', z.int())]),
+    'a race of functions': () => Promise.race([restLater(), restLater()]),
+    'a step.all': () => step.all('both', { rest, quick }),
+    'a step.race': () => step.race('either', { rest, never: () => step.receive('never', z.int()) }),
+  }
+  for (const [name, wait] of Object.entries(waits))
+    it(`executes the steps that follow ${name}`, async () => {
+      const sent: string[] = []
+      const send = async (user: string): Promise<void> => {
+        for (const round of [1, 2]) {
+          await wait()
+          await step(`send ${user}`, () => void sent.push(user + round))
+        }
+      }
+      const run = testRun(() => {
+        for (const user of ['a', 'b']) void send(user)
+        return 'returned'
+      })
+      assert.equal(await run.result(), 'returned')
+      assert.deepEqual([sent.toSorted(), run.problem], [['a1', 'a2', 'b1', 'b2'], undefined])
+    })
+
+  const losses: Record<string, () => Promise<unknown>> = {
+    'has lost a race': () => Promise.race([rest(), quick()]),
+    'is in a function that has lost': () => Promise.race([restLater(), quick()]),
+    'has lost a race made by hand': () =>
+      new Promise((resolve) => [rest(), step.sleep('short', 0)].forEach((sleep) => void sleep.then(resolve))),
+    'was begun long before the race that it has lost': async () => {
+      const limit = restLater()
+      await quick()
+      await Promise.race([limit, Promise.all([quick(), quick()])])
+    },
+    'is in a Promise.all that has failed': () => Promise.all([rest(), step('bad', refuse)]).catch(() => undefined),
+  }
+  for (const [name, main] of Object.entries(losses))
+    it(`does not wait for a sleep that ${name}`, async () => {
+      const run = testRun(main)
+      await run.result()
+      assert.equal(run.elapsedMs, 0)
+    })
+
+  it('can be cancelled while it waits', async () => {
+    const run = testRun(() => void rest().then(() => step('late', () => assert.fail())))
+    await run.skip(1_000)
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
   })
 })
 

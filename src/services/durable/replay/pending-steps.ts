@@ -18,7 +18,7 @@ import {
   type PendingStep,
   type StepCancellation,
 } from './live-steps.ts'
-import { type AllInput, hasCertainlyLost, hasLost, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
+import { type AllInput, hasCertainlyLost, hasLost, isFollowed, isInDoubt, mayBeRaced, mayHaveLost } from './races.ts'
 import { labelOf } from './step-requests.ts'
 
 type Group = readonly { readonly identity: StepIdentity }[]
@@ -60,6 +60,24 @@ export class PendingSteps extends Map<string, PendingStep> {
       const isWork =
         request.type === 'call' ? latest === undefined : request.type === 'step' || request.type === 'start'
       if (isWork && !mayHaveLost(tracked)) return true
+    }
+    return false
+  }
+
+  /**
+   * Whether code waits for a sleep or a child, and so may have steps to come. A `receive` does not count, since a listener
+   * never ends. Nothing follows the other inputs of a `Promise.all` that has failed.
+   */
+  hasFollowedWait(): boolean {
+    const failedGroups = new Set<Group | undefined>()
+    for (const { request, tracked, branch, cancellation } of this.values()) {
+      // A `step.all` or `step.race` waits for its cancelled branches.
+      if (branch !== undefined && cancellation !== undefined) return true
+      const isWait = request.type === 'sleep' || request.type === 'call'
+      const { all } = tracked.input
+      if (!isWait || failedGroups.has(all) || !isFollowed(tracked)) continue
+      if (all?.some(({ input }) => input.hasFailedItem) !== true) return true
+      failedGroups.add(all)
     }
     return false
   }

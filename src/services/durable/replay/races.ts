@@ -47,6 +47,8 @@ export interface TrackedStep {
   readonly cohort: { winner?: TrackedStep }
   /** The promise of one of its `then` calls has been an input of a race. */
   wasRaced?: boolean
+  /** The tracker's `hiddenRaces` when it was asked for. */
+  readonly hiddenRacesBefore: number
   /** Its own, or that of its map. */
   readonly input: AllInput
 }
@@ -84,6 +86,9 @@ export class RaceTracker {
   positions = nowhere
   /** The open races that have a hidden input without a new step. Such an input may be made of any earlier loser. */
   blindRaces = 0
+  hasHadBlindRace = false
+  /** How many races have had hidden inputs. */
+  hiddenRaces = 0
   /** The steps that this run has asked for since the last microtask. Those of one race are a list. */
   recent: (TrackedStep | TrackedStep[])[] = []
   #cohort: TrackedStep['cohort'] = {}
@@ -92,7 +97,17 @@ export class RaceTracker {
     const { positions } = this
     const cohort = this.#cohort
     const input = map ?? newInput()
-    const step = { tracker: this, promise, identity, positions, use: undefined, isAwaited: false, cohort, input }
+    const step = {
+      tracker: this,
+      promise,
+      identity,
+      positions,
+      use: undefined,
+      isAwaited: false,
+      cohort,
+      input,
+      hiddenRacesBefore: this.hiddenRaces,
+    }
     promise[trackedKey] = step
     if (map === undefined) promise[inputKey] = input
     input.pending.add(step)
@@ -167,6 +182,15 @@ export function isInDoubt(step: TrackedStep): boolean {
   if (positions.length > 0)
     return mayHaveLost(step) || positions.some(({ branch }) => branch.isPartial && !branch.isKept)
   return use === 'then' && cohort.winner !== undefined && cohort.winner.identity.name !== identity.name
+}
+
+/** Whether code certainly waits for the step, and is not the loser of a race. */
+export function isFollowed(step: TrackedStep): boolean {
+  const { tracker, positions, isAwaited, hiddenRacesBefore } = step
+  if (mayHaveLost(step) || isInDoubt(step)) return false
+  if (positions.length > 0) return true
+  // A hidden input may have been made long before its race.
+  return isAwaited && !tracker.hasHadBlindRace && tracker.hiddenRaces === hiddenRacesBefore
 }
 
 /** No hidden input can wait for a body or a child that nothing has used. */
@@ -283,6 +307,8 @@ function enter(tracker: RaceTracker, inputs: readonly Input[], race: Promise<unk
   const known = new Set(inputs.flatMap((input) => input[trackedKey] ?? []))
   const hidden = inputs.filter((input) => !isStep(input) && !branches.has(input))
   const { fresh, inside, near, isBlind } = takeRecent(tracker, known, hidden.length)
+  if (hidden.length > 0) tracker.hiddenRaces++
+  tracker.hasHadBlindRace ||= isBlind
   for (const origin of hidden.flatMap((input) => origins.get(input) ?? [])) origin.wasRaced = true
   for (const step of known) {
     const branch = branches.get(step.promise) ?? branchOf([step.promise])

@@ -700,6 +700,8 @@ export class Replayer {
         if (pending.isCleaningUp || pending.undoableCalls.length > 0) return false
         return ![...this.#live.waiting].some((step) => this.#resumesAfterFailure(step))
       case 'returning':
+        if (pending.isCleaningUp || pending.hasUnawaitedWork()) return false
+        return 'continuation' in (this.#call.returned as Returned) || !pending.hasFollowedWait()
       case 'cancelling':
       case 'abandoning':
         return this.#call.returned !== undefined && !pending.isCleaningUp && !pending.hasUnawaitedWork()

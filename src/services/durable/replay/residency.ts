@@ -112,10 +112,13 @@ export class Residency {
 
   onAsked(step: PendingStep): void {
     this.#hasOnceSteps ||= isOnce(step)
-    if (this.#state.kind !== 'asleep') return
+    const { turns, call } = this.#run
+    const hasEnded = turns.isStopped && call.phase.kind === 'returning'
+    if (this.#state.kind !== 'asleep' && !hasEnded) return
+    const state = this.#state.kind === 'asleep' ? 'was already waiting' : 'had already returned'
     this.#state = active
     sharedByCopies[activityHostKey]?.warn(
-      `The run "${this.#run.history().key}" was already waiting when it asked for ${labelOf(step.identity)}, which has not begun: move what it awaits before that into a step.`,
+      `The run "${this.#run.history().key}" ${state} when it asked for ${labelOf(step.identity)}, which has not begun: move what it awaits before that into a step.`,
     )
   }
 
