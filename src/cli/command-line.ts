@@ -72,7 +72,8 @@ import { waitsCommand } from './system/waits-command.ts'
 import { workCommand } from './durable/work-command.ts'
 import { exitCode, exitCodeOf } from './shell/exit-code.ts'
 import { printError, printFailure } from './shell/print-failure.ts'
-import { useRememberedSystem } from './shell/remembered-system.ts'
+import { useRememberedSystem } from '../node/local/remembered-system.ts'
+import { noteWarning } from './shell/command-warning.ts'
 import { wrapped } from './shell/table.ts'
 import { columnsDefault, flushOutput, styled, styledError } from './shell/terminal.ts'
 
@@ -228,7 +229,7 @@ function commandLine(onEnd: (code: number) => void): Command {
       const given = { ...program.opts(), ...command.parent?.opts(), ...command.opts() }
       const options: StandardOptions = { ...given, command: program.args[0] ?? name, program }
       hideInProcess(new HiddenFields(given['reveal'] === true ? false : redactedNames(given)))
-      if (definition !== joinCommand) await useRememberedSystem(options)
+      if (definition !== joinCommand) await useRememberedSystem(options, noteWarning)
       const run = async (all: StandardOptions): Promise<number> =>
         (await definition.run(all as never, ...(command.processedArgs as never[]))) ?? exitCode.ok
       const checked = checkWhatItReaches(command, options).then(() => audited(command, options, run))

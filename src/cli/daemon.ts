@@ -30,7 +30,7 @@ import type { System } from '../services/system.ts'
 import { signalExitCode } from './shell/exit-code.ts'
 import { settleSoon } from './shell/settle.ts'
 import { finishMsMax } from '../services/members/lend-while-idle.ts'
-import { drainMs } from '../node/local/setting-warnings.ts'
+import { drainMs } from '../node/local/system-choice.ts'
 
 const samplingDelayMs = 900
 

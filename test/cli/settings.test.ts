@@ -6,6 +6,8 @@ import { resolve } from 'node:path'
 import { it } from 'node:test'
 import { promisify } from 'node:util'
 import { join } from '../../src/node/join.ts'
+import { rememberedPath } from '../../src/node/local/remembered-system.ts'
+import { checkSqliteIsMeant } from '../../src/node/local/system-choice.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
 it('a process that may not create a system joins only one that exists', async () => {
@@ -84,10 +86,35 @@ it('a .env that names the same system, or none, gets no warning', async () => {
   }
 })
 
-it('a misspelt variable gets a warning with the right name', async () => {
+it('a misspelt variable is refused with the right name', async () => {
   await using box = new Sandbox()
   const { stderr } = await box.run(['work', 'runs'], { env: { CARDUMEN_ENIGNE: 'sqlite' } })
-  assert.match(stderr, /CARDUMEN_ENIGNE is ignored\. Did you mean CARDUMEN_ENGINE\?/)
+  assert.match(stderr, /no variable CARDUMEN_ENIGNE\. Did you mean CARDUMEN_ENGINE\?/)
+})
+
+it('join refuses a name that would not select a system in PostgreSQL', async () => {
+  for (const query of ['', '?schema=public'])
+    await assert.rejects(join({ engine: `postgres://127.0.0.1:1/shop${query}`, system: 'staging' }), {
+      message: /"staging" does not select a system/,
+    })
+})
+
+it('join asks which system is meant where commands use a remembered one', async () => {
+  await using box = new Sandbox()
+  const home = resolve(box.folder, 'state')
+  mkdirSync(resolve(home, 'main'), { recursive: true })
+  writeFileSync(rememberedPath(home), JSON.stringify({ engine: 'postgres://127.0.0.1:1/shop' }), { mode: 0o600 })
+  await assert.rejects(join({ home }), {
+    code: 'option-invalid',
+    message: /commands here use the system in PostgreSQL/,
+  })
+  await (await join({ home, engine: 'sqlite' })).close()
+})
+
+it('SQLite is created on a network file system only if it was chosen', { skip: process.platform !== 'linux' }, () => {
+  const typeOfNfs = (): number => 0x6969
+  assert.throws(() => checkSqliteIsMeant({ engine: '' }, '/absent/main', typeOfNfs), /network file system \(NFS\)/)
+  checkSqliteIsMeant({ engine: 'sqlite' }, '/absent/main', typeOfNfs)
 })
 
 it('join refuses a URL in place of its options', async () => {

@@ -63,7 +63,7 @@ async function failed(error: unknown): Promise<RecipeEnd> {
 async function join(): Promise<System> {
   const { joinAsCommand } = await import('../../node/join.ts')
   const { locationAt } = await import('../../node/local/state-folder.ts')
-  await (await import('../shell/remembered-system.ts')).useRememberedSystem(locationAt(stateFolder))
+  await (await import('../../node/local/remembered-system.ts')).useRememberedSystem(locationAt(stateFolder))
   const joined = joinAsCommand('sh', { ...locationAt(stateFolder), create: false })
   const stopListening = (): void => void server.close()
   joined.then((system) => system.ended).then(stopListening, stopListening)

@@ -29,7 +29,7 @@ import {
   withEarlier,
 } from '../shell/earlier-start.ts'
 import { memberSettingsOf } from '../shell/member-settings.ts'
-import { hostVariablesOf, readRemembered } from '../shell/remembered-system.ts'
+import { hostVariablesOf, readRemembered } from '../../node/local/remembered-system.ts'
 import { type DaemonOptions, startDaemons } from '../shell/start-daemons.ts'
 import { note } from '../shell/terminal.ts'
 

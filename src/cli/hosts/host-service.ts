@@ -21,7 +21,7 @@ import { Interruption } from '../shell/interruption.ts'
 import { runAgent } from './run-agent.ts'
 import { systemdNotifier } from './systemd-notify.ts'
 import { duration } from '../../admin/units.ts'
-import { statedDrainMs } from '../../node/local/setting-warnings.ts'
+import { statedDrainMs } from '../../node/local/system-choice.ts'
 
 const restartPauseMs = 1_000
 const readyPollMs = 100

@@ -31,7 +31,12 @@ import {
 import { userName } from '../../os/user-name.ts'
 import { asksForMembers, startsMembers } from '../shell/earlier-start.ts'
 import { joinAs } from '../shell/joined.ts'
-import { hostVariablesOf, readRemembered, rememberedPath, type RememberedSystem } from '../shell/remembered-system.ts'
+import {
+  hostVariablesOf,
+  readRemembered,
+  rememberedPath,
+  type RememberedSystem,
+} from '../../node/local/remembered-system.ts'
 import { tellDaemons } from '../shell/start-daemons.ts'
 import { note, print } from '../shell/terminal.ts'
 import { type HostOptions, startMembers } from './host-options.ts'

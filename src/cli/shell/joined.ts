@@ -8,7 +8,7 @@ import { membersOf } from '../../admin/shown-members.ts'
 import { commandOf } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { warnOfMisspeltVariables } from '../../node/local/setting-warnings.ts'
+import { refuseMisspeltVariables } from '../../node/local/system-choice.ts'
 import {
   engineAddressOf,
   hasState,
@@ -77,7 +77,7 @@ export async function openExisting(options: StandardOptions): Promise<Engine> {
 }
 
 function existingFolderOf(options: StandardOptions): string {
-  warnOfMisspeltVariables()
+  refuseMisspeltVariables()
   const folder = stateFolderOf(options)
   if (engineAddressOf(options) === undefined && !hasState(folder)) throw absent(folder)
   return folder

@@ -10,13 +10,13 @@ import { openConverted } from '../conversion/open-converted.ts'
 import { ProjectFiles } from '../jobs/project-files.ts'
 import { contentHashes, openBucket } from '../platform/content-folder.ts'
 import { hostCrypto } from '../platform/host-crypto.ts'
-import { createsByDefault, warnOfMisspeltVariables } from '../local/setting-warnings.ts'
+import { createsByDefault, refuseMisspeltVariables } from '../local/system-choice.ts'
 import { projectFolder } from '../local/state-folder.ts'
 import { registeredTracer } from '../telemetry/registered-tracer.ts'
 import { withSystemTime } from '../../platform/system-time.ts'
 
 export async function openClient(options: PostgresOptions, release: string | undefined): Promise<ThinClient> {
-  warnOfMisspeltVariables()
+  refuseMisspeltVariables()
   const tracerOf = await registeredTracer()
   const creates = options.creates ?? createsByDefault()
   const engine = await openConverted(() => openPostgresEngine({ ...options, creates }), {

@@ -8,7 +8,8 @@ import { copyVariable } from '../../services/compute/keeper/interface.ts'
 import type { HostFile } from '../hosts/host-file.ts'
 import { engineAddressOf, stateFolderOf } from '../local/state-folder.ts'
 import { logOf, type MemberLog } from '../local/logger.ts'
-import { warnOfMisspeltVariables, warnOfSystemName } from '../local/setting-warnings.ts'
+import { refuseBesideRemembered } from '../local/remembered-system.ts'
+import { refuseMisspeltVariables, refuseIgnoredName } from '../local/system-choice.ts'
 import { type RoleSwitches, switchesOf } from '../local/role-switches.ts'
 import type { JoinOptions, RoleOptions } from './join-options.ts'
 import { type EngineOptions, hostOf } from './open-engine.ts'
@@ -36,7 +37,7 @@ export async function joinSettingsOf(options: RoleOptions, thread: JobThread | u
   const folder = stateFolderOf(options)
   const url = isPostgresAddress(address) ? address : undefined
   const log = logOf(options.logger)
-  if (url !== undefined) warnOfSystemName(options, log)
+  if (url !== undefined) refuseIgnoredName(options, url)
   const password = url && (thread?.owner?.password ?? sharePassword(options.password))
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
@@ -49,9 +50,10 @@ export async function joinSettingsOf(options: RoleOptions, thread: JobThread | u
   const enrolment = await hostOf(folder)
   const { role = 'program', command } = options
   const switches = switchesOf(role, command)
-  // If another process or thread has started this member, it has chosen the system and printed the warnings.
+  // If another process or thread has started this member, it has chosen the system.
   const isStarted = thread?.owner !== undefined || text !== undefined || switches.isSupervised
-  if (!isStarted) warnOfMisspeltVariables()
+  if (!isStarted) refuseMisspeltVariables()
+  if (!isStarted && options.engine === undefined) await refuseBesideRemembered(options)
   const create = thread?.owner === undefined && options.create
   const engineOptions = {
     ...options,

@@ -8,7 +8,7 @@ import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { HostFile } from '../hosts/host-file.ts'
 import { engineAddressOf, engineVariable, isEnrolled, isPostgresFolder } from '../local/state-folder.ts'
-import { checkSqliteIsMeant, createsByDefault, hasSqliteSystem } from '../local/setting-warnings.ts'
+import { checkSqliteIsMeant, createsByDefault, hasSqliteSystem } from '../local/system-choice.ts'
 import { ownLevel } from '../../base/version.ts'
 import type { JoinOptions } from './join-options.ts'
 

@@ -5,7 +5,7 @@ import { invalidOption } from '../../base/cardumen-error.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { StopRequests } from '../../os/stop-requests.ts'
 import type { System } from '../../services/system.ts'
-import { drainMs } from './setting-warnings.ts'
+import { drainMs } from './system-choice.ts'
 
 /**
  * On SIGTERM or Ctrl-C, claims no more runs, lets running steps finish, closes the system and exits. Only a second

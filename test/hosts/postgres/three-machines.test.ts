@@ -98,7 +98,9 @@ describe('joining with a URL', needsPostgres, () => {
     const program = `import { join } from '${import.meta.resolve('../../../src/cardumen.ts')}'
       await using system = await join()
       console.log(system.stateFolder)`
-    const { stdout } = await sandbox.shell(`"${process.execPath}" --input-type=module`, { ...project, input: program })
+    const node = `"${process.execPath}" --input-type=module`
+    assert.match((await sandbox.shell(node, { ...project, input: program })).stderr, /commands here use the system/)
+    const { stdout } = await sandbox.shell(`CARDUMEN_ENGINE=sqlite ${node}`, { ...project, input: program })
     assert.match(stdout, /project\/\.cardumen\/main\n$/)
     assert.ok(!(await isUsed(project)))
   })

@@ -89,15 +89,16 @@ describe('the parameters of a URL of PostgreSQL', () => {
     assert.throws(() => parametersOf(`${base}?sslMode=prefer`, { PGSSLMODE: 'disable' }), /write "sslmode"/)
   })
 
-  it('get a warning if they may be meant as they are', () => {
-    const ofSchema = ['schema=', 'schema=a&schema=b', 'currentSchema=a', 'options=-c%20search_path%3Da']
-    for (const query of [
-      ...ofSchema,
-      'hostaddr=127.0.0.2',
-      'sslcrl=a',
-      'requiressl=1',
-      'ssl_min_protocol_version=TLSv1.3',
-    ])
+  it('are refused if ignoring them could select another system or weaken TLS', () => {
+    const ofSchema = ['schema=', 'currentSchema=a', 'search_path=a', 'options=-c%20search_path%3Da']
+    for (const query of [...ofSchema, 'sslmode=', 'hostaddr=127.0.0.2', 'service=a', 'sslcrl=a', 'requiressl=1'])
+      assert.throws(() => parametersOf(`${base}?${query}`), { code: 'option-invalid' }, query)
+    for (const query of ofSchema.slice(1))
+      assert.deepEqual(parametersOf(`${base}?${query}&schema=cardumen`).warnings, [], query)
+  })
+
+  it('get a warning if the URL says what Cardumen should do instead', () => {
+    for (const query of ['schema=a&schema=b', 'sslmode=require&ssl_min_protocol_version=TLSv1.3'])
       assert.equal(parametersOf(`${base}?${query}`).warnings.length, 1, query)
   })
 })

@@ -3,9 +3,9 @@
  * silently.
  *
  * An application shares its URL with other drivers, and providers add parameters of their own, so an unknown name is
- * not an error. A slip is refused if ignoring it could weaken TLS or change the system, and otherwise gets a warning. So
- * does a parameter that only another driver would act on, since it may be meant for that driver alone. No message
- * quotes a value, which could be a part of the password.
+ * not an error. A slip is refused if ignoring it could weaken TLS or change the system, and otherwise gets a warning. The
+ * same holds for a parameter that only another driver would act on. No message quotes a value, which could be a part of the
+ * password.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { intendedName, lettersOf } from '../../../base/misspelling.ts'
@@ -176,14 +176,18 @@ function isHarmless({ meant, value }: Slip, given: UrlParameters['given'], envir
   }
 }
 
-/** Returns the parameter's slip or warning, if it has one. */
+/** Returns the parameter's slip or warning, if it has one. @throws CardumenError `option-invalid` */
 function checkParameter([name, value]: Parameter, given: UrlParameters['given']): Slip | string | undefined {
   const mayMeanSchema = (given.get('schema') ?? 'public') === 'public' && !/(?:^|=)public$/.test(value)
-  const notSchema = 'which does not select the system. Add schema=NAME, or schema=cardumen for the default.'
-  if (name === 'options' && mayMeanSchema && value.includes('search_path')) return `sets search_path, ${notSchema}`
+  const refuseAsSchema = (parameter: string): never =>
+    refuse(
+      `it has "${parameter}", which does not select the system`,
+      'Add schema=NAME, or schema=cardumen for the default.',
+    )
+  if (name === 'options' && mayMeanSchema && value.includes('search_path')) refuseAsSchema('search_path')
   if (name === 'schema' || name === 'sslmode') {
     // The usual cause is a variable that is not set.
-    if (given.get(name) === '') return `has an empty "${name}", so the default applies. Give it a value, or remove it.`
+    if (given.get(name) === '') refuse(`it has an empty "${name}"`, 'Give it a value, or remove it.')
     if (value !== given.get(name) && value !== 'public')
       return `has "${name}" twice, and the last one counts. Remove the other.`
   }
@@ -191,8 +195,9 @@ function checkParameter([name, value]: Parameter, given: UrlParameters['given'])
   if (value !== '' && known?.includes(value) === false)
     return { reason: `${name} must be one of ${known.join(', ')}`, meant: name, value }
   if (selectingNames.includes(name) || harmlessNames.has(name)) return undefined
-  const ignored = `has "${name}", which Cardumen ignores. Choose the server with host, and its TLS with sslmode and sslrootcert.`
-  if (unsupportedNames.has(name) || (name === 'gssencmode' && value === 'require')) return ignored
+  const advice = 'Choose the server with host, and its TLS with sslmode and sslrootcert.'
+  const refuseAsUnknown = (): never => refuse(`Cardumen does not support its parameter "${name}"`, advice)
+  if (unsupportedNames.has(name) || (name === 'gssencmode' && value === 'require')) refuseAsUnknown()
   const letters = lettersOf(unescaped(name))
   const meant = selectingNameFor(name)
   // A URL for two drivers may say the same thing in both spellings.
@@ -200,8 +205,10 @@ function checkParameter([name, value]: Parameter, given: UrlParameters['given'])
     return given.get(meant) === value
       ? undefined
       : { reason: `it has the parameter "${name}"; write "${meant}"`, meant, value }
-  if (mayMeanSchema && /schema|searchpath|namespace/.test(letters)) return `has "${name}", ${notSchema}`
-  return /^(?:ssl|tls)|(?:ssl|tls)$|rejectunauthorized/.test(letters) ? ignored : undefined
+  if (mayMeanSchema && /schema|searchpath|namespace/.test(letters)) refuseAsSchema(name)
+  if (!/^(?:ssl|tls)|(?:ssl|tls)$|rejectunauthorized/.test(letters)) return undefined
+  // With `sslmode`, the URL says how Cardumen should connect, and this parameter may be meant for another driver.
+  return given.has('sslmode') ? `has "${name}", which Cardumen ignores. ${advice}` : refuseAsUnknown()
 }
 
 /** A "%" that begins no escape stands for itself, as does "+". */

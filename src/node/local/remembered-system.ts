@@ -2,7 +2,7 @@
  * The system in PostgreSQL that `cardumen join URL` has stored for later commands.
  *
  * A command acts as if the stored variables had been exported, and so passes them on to what it starts. `join()` never
- * reads the file: a program that is started in another way keeps its system.
+ * joins that system by itself, since a test could then reach production. It asks which system is meant.
  */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -23,8 +23,7 @@ import {
   mountedLocation,
   stateFolderOf,
   type SystemLocation,
-} from '../../node/local/state-folder.ts'
-import { noteWarning } from './command-warning.ts'
+} from './state-folder.ts'
 
 export interface RememberedSystem {
   readonly engine: string
@@ -40,13 +39,15 @@ export function rememberedPath(home: string): string {
   return join(home, defaultSystem, 'postgres.json')
 }
 
+type Warn = (text: string) => void
+
 /** @throws CardumenError `state-damaged`, `state-unwritable`. */
-export async function readRemembered(home: string): Promise<RememberedSystem | undefined> {
+export async function readRemembered(home: string, warn?: Warn): Promise<RememberedSystem | undefined> {
   const path = rememberedPath(home)
   if (!existsSync(path)) return undefined
   const { objectOf, optional, text, truth } = await import('../../kernel/schemas.ts')
-  const { checkedJson } = await import('../../node/local/checked-json.ts')
-  const { readPrivateFile } = await import('../../node/local/private-file.ts')
+  const { checkedJson } = await import('./checked-json.ts')
+  const { readPrivateFile } = await import('./private-file.ts')
   const word = optional(text(Infinity))
   const fields = {
     engine: text(Infinity),
@@ -58,7 +59,7 @@ export async function readRemembered(home: string): Promise<RememberedSystem | u
   }
   const json = readPrivateFile(path) ?? ''
   const given = attempt((): unknown => JSON.parse(json))
-  for (const warning of unknownSettings(path, given, Object.keys(fields))) noteWarning(warning)
+  for (const warning of unknownSettings(path, given, Object.keys(fields))) warn?.(warning)
   const remembered = checkedJson(objectOf(fields), json)
   if (isPostgresAddress(remembered?.engine)) return remembered
   throw new CardumenError('state-damaged', `${path} does not name a system in PostgreSQL.`, {
@@ -72,18 +73,39 @@ export function hostVariablesOf({ name, site, address, ports }: RememberedSystem
 }
 
 /** Does nothing if the options, the variables or the working folder select another system. */
-export async function useRememberedSystem(options: SystemLocation): Promise<void> {
-  if (engineVariable in process.env) return
-  // Errors are ignored here: a command that needs the state folder reports them itself.
+export async function useRememberedSystem(options: SystemLocation, warn?: Warn): Promise<void> {
+  const found = await findRemembered(options, warn)
+  if (found === undefined) return
+  const { home, remembered } = found
+  for (const [name, value] of Object.entries(hostVariablesOf(remembered))) process.env[name] ??= value
+  Object.assign(process.env, { [engineVariable]: remembered.engine, CARDUMEN_HOME: home })
+}
+
+/** A program must not fall back on SQLite where commands use another system. @throws CardumenError `option-invalid`. */
+export async function refuseBesideRemembered(options: SystemLocation): Promise<void> {
+  const found = await findRemembered(options)
+  if (found === undefined) return
+  throw new CardumenError(
+    'option-invalid',
+    `No engine is set, but commands here use the system in PostgreSQL that ${rememberedPath(found.home)} names.`,
+    {
+      hint: `To join it, start the program with "cardumen run FILE", or set ${engineVariable} to its URL. For a system of its own, set ${engineVariable}=sqlite.`,
+    },
+  )
+}
+
+async function findRemembered(
+  options: SystemLocation,
+  warn?: Warn,
+): Promise<{ readonly home: string; readonly remembered: RememberedSystem } | undefined> {
+  if (engineVariable in process.env) return undefined
+  // Errors are ignored here: whatever needs the state folder reports them itself.
   for (const { home, needsGlobal } of attempt(() => homesOf(options)) ?? []) {
-    const remembered = await readRemembered(home)
+    const remembered = await readRemembered(home, warn)
     if (remembered === undefined || (needsGlobal && remembered.isGlobal !== true)) continue
-    const { engine } = remembered
-    if (!allowsSystem(options, stateFolderOf({ home, engine }))) return
-    for (const [name, value] of Object.entries(hostVariablesOf(remembered))) process.env[name] ??= value
-    Object.assign(process.env, { [engineVariable]: engine, CARDUMEN_HOME: home })
-    return
+    return allowsSystem(options, stateFolderOf({ home, engine: remembered.engine })) ? { home, remembered } : undefined
   }
+  return undefined
 }
 
 /** Where `join` would store a system, and then where `join --global` would. */
