@@ -16,7 +16,7 @@ const shownCharactersMax = 64
 /** As instants, these are in 2020 and 2065. Durations of 50 and 100 years, which stand for "never", lie outside. */
 const presentMsMin = 1.6e12
 const presentMsMax = 3e12
-/** An instant in 1973. A time in seconds since 1970, or a duration of up to three years, is smaller. */
+/** An instant in 1973. A duration of up to three years is smaller. */
 const plausibleInstantMsMin = 1e11
 
 export type Refusal = (option: string, value: unknown, expected: string) => CardumenError
@@ -130,7 +130,7 @@ export function editDistance(left: string, right: string): number {
 /** The check of every time and count. */
 export function checkNumber(name: string, value: unknown, rule: NumberRule, invalid: Refusal = invalidOption): number {
   if (!fits(value, rule)) throw invalid(name, value, expectationOf(rule))
-  warnOfMagnitude(name, value, rule.kind)
+  checkMagnitude(name, value, rule.kind, invalid)
   return value
 }
 
@@ -160,13 +160,30 @@ function expectationOf({ kind, least = 0, most = Infinity, excludesLeast, allows
   return `${nouns[kind]}${range}${allowsInfinity === true ? ', or Infinity' : ''}`
 }
 
-export function warnOfMagnitude(name: string, value: number, kind: NumberRule['kind']): void {
-  if (kind === 'duration' && value >= presentMsMin && value <= presentMsMax) {
-    const advice = `${value} ms are over 50 years. Give a duration, without adding the current time.`
-    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} looks like a date:`, () => advice)
-  } else if (kind === 'instant' && value > 0 && value < plausibleInstantMsMin) {
+/** Whether a number of milliseconds is around the present date, and so cannot be meant as a duration. */
+export function looksLikeDate(ms: number): boolean {
+  return ms >= presentMsMin && ms <= presentMsMax
+}
+
+/** Refuses a date in place of a duration, and seconds in place of milliseconds. */
+export function checkMagnitude(
+  name: string,
+  value: number,
+  kind: NumberRule['kind'],
+  invalid: Refusal = invalidOption,
+): void {
+  if (kind === 'duration' && looksLikeDate(value))
+    throw invalid(
+      name,
+      value,
+      'a duration, but this is over 50 years and looks like a date: do not add the current time',
+    )
+  if (kind !== 'instant') return
+  if (looksLikeDate(value * 1_000)) throw invalid(name, value, 'milliseconds since 1970, but this looks like seconds')
+  // The clock of a test may begin at 0.
+  if (value > 0 && value < plausibleInstantMsMin) {
     const advice = `${value} is a date before 1974. Give milliseconds since 1970.`
-    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} looks like a duration, or like seconds:`, () => advice)
+    warnOnce('CARDUMEN_DOUBTFUL_OPTION', `${name} looks like a duration:`, () => advice)
   }
 }
 

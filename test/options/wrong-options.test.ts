@@ -129,6 +129,15 @@ it('the refusal of a removed option leads to its replacement', async () => {
   for (const [name, call, hint] of cases) await assert.rejects(Promise.try(call, { [name]: 1 } as never), { hint })
 })
 
+it('a date in place of a duration, and seconds in place of milliseconds, are refused', async () => {
+  using folder = temporaryFolder()
+  await using system = await join({ home: folder.path })
+  const { send } = system.open(defineWork('doubtful', { send: () => undefined }))
+  await assert.rejects(send.with({ delayMs: Date.now() + 1000 }).start(), /delayMs .* looks like a date/)
+  await assert.rejects(system.queue('/queue').pause({ untilMs: Date.now() / 1000 }), /untilMs .* looks like seconds/)
+  assert.deepEqual(new RetryAfterError('busy', 1.8e12).retryAfter, new Date(1.8e12))
+})
+
 it('an option that cannot be meant gets one warning, and keeps its meaning', async (test) => {
   using folder = temporaryFolder()
   await using system = await join({ home: folder.path })
@@ -137,7 +146,6 @@ it('an option that cannot be meant gets one warning, and keeps its meaning', asy
   const { send } = system.open(defineWork('doubtful', { send: () => undefined }))
   const queue = system.queue('/queue', { concurrency: 2 })
   const cases: readonly (readonly [() => unknown, RegExp])[] = [
-    [() => send.with({ delayMs: Date.now() + 1000 }).start(), /^delayMs looks like a date.*$/],
     [() => send.with({ delayMs: 50 * 365 * 86_400_000, attempts: 2, backoff: { factor: 3 } }).start(), /^$/],
     [
       () => send.with({ attempts: 2, backoff: { initialMs: 300_000, factor: 2 } }).start(),
@@ -145,7 +153,7 @@ it('an option that cannot be meant gets one warning, and keeps its meaning', asy
     ],
     [() => send.with({ backoff: { initialMs: 5 } }).start(), /^backoff has no effect.*$/],
     [() => new RetryAfterError('busy', NaN), /^retryAfter is NaN, so the backoff applies.*$/],
-    [() => queue.pause({ untilMs: Date.now() / 1000 }), /^untilMs looks like a duration.*$/],
+    [() => queue.pause({ untilMs: 60_000 }), /^untilMs looks like a duration.*$/],
   ]
   for (const [call, expected] of cases) {
     await call()

@@ -10,7 +10,7 @@
  * like any other value. A capability prints redacted, because its bytes are all that is needed to use the object. Only
  * its server can tell whether it is genuine.
  */
-import { checkOptionNames, warnOfMagnitude } from '../../base/option-checks.ts'
+import { checkOptionNames, checkMagnitude } from '../../base/option-checks.ts'
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -346,7 +346,7 @@ function isOperationName(name: unknown): boolean {
 function checkedExpiry(given: unknown): number {
   const atMs = given instanceof Object && 'getTime' in given ? (given as { getTime(): unknown }).getTime() : given
   if (typeof atMs === 'number' && atMs >= 0 && atMs <= expiryMsMax) {
-    warnOfMagnitude('expiresAtMs', atMs, 'instant')
+    checkMagnitude('expiresAtMs', atMs, 'instant')
     return Math.floor(atMs)
   }
   const what = typeof atMs === 'number' ? String(atMs) : `a ${typeof atMs}`

@@ -10,7 +10,7 @@ import {
   checkNumber,
   checkOneOf,
   checkOptionNames,
-  warnOfMagnitude,
+  checkMagnitude,
 } from '../../../base/option-checks.ts'
 import { originalOf } from '../../../base/object-view.ts'
 import { isTemporary } from '../../../base/temporary-errors.ts'
@@ -643,7 +643,7 @@ function checkedRate(name: string, rate: Rate): Rate {
   checkOptionNames(name, rate, ['calls', 'perMs'])
   const calls = checkedCount(`${name}.calls`, rate.calls)
   const perMs = checkedCount(`${name}.perMs`, rate.perMs)
-  warnOfMagnitude(`${name}.perMs`, perMs, 'duration')
+  checkMagnitude(`${name}.perMs`, perMs, 'duration')
   return { calls, perMs }
 }
 

@@ -4,7 +4,7 @@
  * A daemon and the module that it runs may use different copies of the package, so they are recognised by a global symbol.
  */
 import { literalOf } from '../../../base/cardumen-error.ts'
-import { checkFlag, warnOfMagnitude, warnOnce } from '../../../base/option-checks.ts'
+import { checkFlag, looksLikeDate, warnOnce } from '../../../base/option-checks.ts'
 import { attempt, fieldOf } from '../../../base/thrown.ts'
 import { type Duration, epochMsOf, millisecondsOf, type PointInTime } from '../../../base/temporal.ts'
 
@@ -38,13 +38,12 @@ export class RetryAfterError extends Error {
   constructor(message: string, after: Duration | PointInTime, options?: { cause?: unknown; usesAttempt?: boolean }) {
     super(message, options)
     const retryAfter = withoutTemporal(after)
-    this.retryAfter = retryAfter
+    // A header may give the time at which a limit ends.
+    this.retryAfter = typeof retryAfter === 'number' && looksLikeDate(retryAfter) ? new Date(retryAfter) : retryAfter
     checkFlag('usesAttempt', options?.usesAttempt)
     if (options?.usesAttempt === false) this.usesAttempt = false
     // The value often comes from a header of a reply. Refusing it would hide the failure that this error reports.
-    if (typeof retryAfter === 'number' && Number.isFinite(retryAfter))
-      warnOfMagnitude('retryAfter', retryAfter, 'duration')
-    else if (Object(retryAfter) !== retryAfter)
+    if (!Number.isFinite(retryAfter) && Object(retryAfter) !== retryAfter)
       warnOnce(
         'CARDUMEN_DOUBTFUL_OPTION',
         `retryAfter is ${literalOf(retryAfter)},`,

@@ -2,7 +2,7 @@
 import { withoutAnnotation } from '../../../base/codec/annotations.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
-import { checkCount, checkNumber, checkOneOf, checkOptionNames, warnOfMagnitude } from '../../../base/option-checks.ts'
+import { checkCount, checkNumber, checkOneOf, checkOptionNames, checkMagnitude } from '../../../base/option-checks.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
@@ -462,7 +462,7 @@ function checkedInterval(interval: ScheduleInterval, timeZone: string): Schedule
   checkOptionNames('The interval of a schedule', interval, ['every'])
   const { every } = interval
   checkCount('every', every, intervalMsMin, lastInstantMs)
-  warnOfMagnitude('every', every, 'duration')
+  checkMagnitude('every', every, 'duration')
   if (timeZone !== 'UTC') throw invalidOption('timeZone', timeZone, 'left out, or given with a cron pattern')
   return { timing: every, written: intervalInWords(every), timeZone }
 }
