@@ -115,9 +115,14 @@ export class WritableFile implements Reads, Writes {
     return { ...stats, residentBytes: stats.residentBytes + changed.sizeBytes }
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    if (this.#isClosed) return
     this.#isClosed = true
-    return this.#version.stored.close()
+    try {
+      if (this.#version.changed.sizeBytes > 0) await this.flush({})
+    } finally {
+      await this.#version.stored.close()
+    }
   }
 
   async write(change: Change, options: MemoryOptions): Promise<void> {
@@ -149,7 +154,6 @@ export class WritableFile implements Reads, Writes {
     })
     this.#version = versionOf(next, await open(next))
     await stored.close()
-    if (this.#isClosed) await this.close()
   }
 
   async #commit(changes: readonly Change[], options: MemoryOptions): Promise<void> {

@@ -129,6 +129,6 @@ export interface Region extends RegionAccess, AsyncDisposable {
    */
   flush(options?: MemoryOptions): Promise<void>
   stats(): Promise<RegionStats>
-  /** Views stay readable, but are no longer kept up to date. Writes to a file since the last flush are discarded. */
+  /** Views stay readable, but are no longer kept up to date. Writes to a file are flushed first, so it throws what `flush` throws. */
   close(): Promise<void>
 }

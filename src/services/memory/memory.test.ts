@@ -283,7 +283,7 @@ describe('budgets', () => {
   )
 })
 
-it('a flush makes the next version of a mapped file, unless another came first', notQuick, () =>
+it('a flush or a close makes the next version of a mapped file, unless another came first', notQuick, () =>
   playOnHosts(async (world) => {
     const system = world.system('m1')
     await system.files.put('/cells', new Uint8Array(9))
@@ -298,6 +298,10 @@ it('a flush makes the next version of a mapped file, unless another came first',
     await add(late)
     await assert.rejects(late.flush(), { code: 'name-clash' })
     assert.deepEqual([await cell(late), await stored()], [1, '200010005'])
+    await assert.rejects(late.close(), { code: 'name-clash' })
+    await region.write(8, Uint8Array.of(7))
+    await region.close()
+    assert.equal(await stored(), '200010007')
   }),
 )
 
