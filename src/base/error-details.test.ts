@@ -1,7 +1,7 @@
 /** The line that describes an error. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { errorLineOf } from './error-details.ts'
+import { errorLineOf, explanationOf } from './error-details.ts'
 
 it('has the codes of an error and its causes, and the inner errors if there is no message', () => {
   const error = (message: string, fields: object): Error => Object.assign(new Error(message), fields)
@@ -13,4 +13,16 @@ it('has the codes of an error and its causes, and the inner errors if there is n
     'AggregateError: one; two': new AggregateError([new Error('one'), new Error('two')]),
   }))
     assert.equal(errorLineOf(each), line)
+})
+
+it('explains an error by the errors that it wraps, and names each once', () => {
+  const [declined, closed] = [new Error('card declined'), new Error('connection closed')]
+  for (const [text, error] of Object.entries({
+    'Suppressed. (card declined; connection closed)': new SuppressedError(closed, declined, 'Suppressed.'),
+    'All failed (card declined)': new AggregateError([declined, declined], 'All failed'),
+    'First: card declined': new AggregateError([declined], 'First: card declined'),
+    'AggregateError: card declined': new AggregateError([declined]),
+    RangeError: new RangeError(),
+  }))
+    assert.equal(explanationOf(error), text)
 })

@@ -27,20 +27,30 @@ function statusOf(part: object): unknown {
   return [fieldOf(part, 'status'), fieldOf(part, 'statusCode')].find(Boolean)
 }
 
-/** The message. An error without one is described by its inner errors, or else by its class. */
-function explanationOf(error: unknown, depth = 0): string {
+/** The message, with those of the errors that it wraps. An error without one is described by its cause, or else by its class. */
+export function explanationOf(error: unknown, depth = 0): string {
   const message = messageOf(error)
-  if (message.trim() !== '' || !isError(error)) return message
+  if (!isError(error)) return message
+  const isEmpty = message.trim() === ''
+  const inner = [...wrappedErrorsOf(error), isEmpty && fieldOf(error, 'cause')].filter(Boolean)
+  const texts = depth < 2 ? inner.map((each) => explanationOf(each, depth + 1)) : []
+  const added = [...new Set(texts)].filter((text) => !message.includes(text)).join('; ')
+  if (isEmpty) return (headlineOf(error) + added).replace(/:\s*$/, '')
+  return added === '' ? message : `${message} (${added})`
+}
+
+/** Those of an AggregateError, or of a SuppressedError, whose `suppressed` is the failure that came first. */
+function wrappedErrorsOf(error: Error): unknown[] {
   const errors = fieldOf(error, 'errors')
-  const inner = [...(Array.isArray(errors) ? errors.slice(0, innerErrorsMax) : []), fieldOf(error, 'cause')]
-  const texts = depth < 2 ? inner.filter(Boolean).map((each) => explanationOf(each, depth + 1)) : []
-  return (headlineOf(error) + [...new Set(texts)].join('; ')).replace(/:\s*$/, '')
+  if (Array.isArray(errors)) return errors.slice(0, innerErrorsMax).filter(isError)
+  return 'suppressed' in error ? [fieldOf(error, 'suppressed'), fieldOf(error, 'error')] : []
 }
 
 /** What to append to the message of an error, or of one that quotes it, if that message is empty. */
 export function missingMessageOf(error: unknown): string {
   const own = chainOf(error).find((link) => !isCardumenError(link, 'handler-failed'))
-  return own !== undefined && messageOf(own).trim() === '' ? explanationOf(own) : ''
+  const missing = own !== undefined && messageOf(own).trim() === '' ? explanationOf(own) : ''
+  return messageOf(error).endsWith(missing) ? '' : missing
 }
 
 /** One line with the class or Cardumen's code, the message, and the codes. */

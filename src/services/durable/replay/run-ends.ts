@@ -1,5 +1,6 @@
 /** Describes the end of an execution whose function has returned, has thrown, or does not fit its journal. */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { explanationOf } from '../../../base/error-details.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import { messageOf, withoutStack } from '../../../base/thrown.ts'
 import type { CancelReason, CodeRelation, Outcome, RetryVerdict, StepIdentity } from '../../../platform/journal.ts'
@@ -116,7 +117,7 @@ export function failureOf(
   areCleanupsDeclared: boolean,
   nowMs: number,
 ): { value: Uint8Array; mayRepeat?: boolean; pauseMs?: number; isPostponed?: true } & RetryVerdict {
-  const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${messageOf(error)}`
+  const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${explanationOf(error)}`
   const cure = areCleanupsDeclared
     ? 'To keep its attempts, give them to its steps, or replace step.cleanup by the option undo of a step.'
     : "If those steps undo nothing, give its work the option cleanups: 'declared'."
