@@ -121,6 +121,7 @@ describe('the view Files', () => {
     const { ask, upload, download } = await serve({ capability: (await system.files.stat('/team')).capability })
     assert.equal(await (await download('/plan')).text(), 'plan')
     assert.equal(await ask('file', { path: '/outside' }), null)
+    for (const name of ['overview', 'problems'] as const) await assert.rejects(ask(name, {}), { code: 'right-missing' })
     assert.equal(await refusalOf(download('/../outside')), '422 name-invalid')
     await upload({ path: '/outside' }, 'inside')
     assert.deepEqual(
