@@ -370,6 +370,12 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
   'queue-behind': onlyShows,
   'schedule-unserved': onlyShows,
   'schedule-late': onlyShows,
+  'objects-crashing': [
+    {
+      commands: /--retry$/,
+      reason: "The crashes would end the reader's program. test/durable/crashing-code.test.ts follows the hint.",
+    },
+  ],
   'alarm-late': onlyShows,
   'subscription-stalled': [
     {

@@ -77,9 +77,9 @@ const ofObjects: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'objects-alarm-not-indexed',
     breaks: 'An object that is asleep is not woken for its alarm.',
-    file: 'src/services/durable/objects/object-record.ts',
-    find: 'if (from !== to && to !== undefined)',
-    replace: 'if (false)',
+    file: 'src/services/durable/objects/rows.ts',
+    find: '[alarmKeyOf, crashedKeyOf]',
+    replace: '[crashedKeyOf]',
   },
   {
     name: 'objects-alarm-lost-in-a-move',

@@ -35,6 +35,7 @@ import { undoProblems } from './undo-problems.ts'
 import {
   alarmProblems,
   bucketProblems,
+  crashedObjectProblems,
   fileProblems,
   type QueueFacts,
   queueProblems,
@@ -134,6 +135,7 @@ export class Surveyor implements AsyncDisposable {
       inSystem('undos', undoProblems),
       inSystem('steps', async (joined) => await failingStepProblems(joined, await membersOf(joined))),
       inSystem('alarms', alarmProblems),
+      inSystem('objects', crashedObjectProblems),
       inSystem('tuples', tupleProblems),
       inSystem('networks', networkProblems),
       inSystem('programs', togetherProblems),

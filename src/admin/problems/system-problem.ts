@@ -220,6 +220,11 @@ const kinds = {
     ({ subject }) => `The schedule ${subject} is late`,
     'The schedule catches up by itself once the cause has passed.',
   ],
+  'objects-crashing': [
+    'error',
+    (facts) => `Set aside after crashes: code of ${many(facts, 'object')} of ${facts.subject}`,
+    'Fix the alarm or the migration, and retry the object.',
+  ],
   'alarm-late': [
     'error',
     ({ subject }) => `An alarm of the service ${subject} is late`,

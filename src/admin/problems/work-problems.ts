@@ -11,7 +11,7 @@ import { pausedText, readServiceTimes } from '../../services/compute/keeper/insp
 import { inheritanceText } from '../../services/contents/inspect.ts'
 import { listTopics } from '../../services/coordination/topics/client.ts'
 import { oldestMessagesOf, topicTable } from '../../services/coordination/topics/inspect.ts'
-import { objectsWithNextAlarms } from '../../services/durable/objects/inspect.ts'
+import { crashedObjects, isSetAside, objectsWithNextAlarms } from '../../services/durable/objects/inspect.ts'
 import {
   type Backoff,
   longestBackoffOf,
@@ -206,7 +206,9 @@ export async function scheduleProblems(
 
 export async function alarmProblems(system: System, nowMs: number): Promise<Problem[]> {
   const late = (await objectsWithNextAlarms(system.internals.member.engine)).flatMap(({ service, path, alarms }) =>
-    Object.entries(alarms).flatMap(([operation, { atMs, problem: error }]) => {
+    Object.entries(alarms).flatMap(([operation, stored]) => {
+      if (isSetAside(stored)) return []
+      const { atMs, problem: error } = stored
       const facts = { subject: service, example: path, commands: [`cardumen work objects ${shellWord(path)}`] }
       const alarm = `The alarm ${operation} of ${path}`
       if (nowMs - atMs > lateMsMax)
@@ -217,6 +219,16 @@ export async function alarmProblems(system: System, nowMs: number): Promise<Prob
   return Array.from(Map.groupBy(late, ({ subject }) => subject).values()).flatMap(([first]) =>
     first === undefined ? [] : problem('alarm-late', first),
   )
+}
+
+export async function crashedObjectProblems(system: System): Promise<Problem[]> {
+  const byService = Map.groupBy(await crashedObjects(system.internals.member.engine), ({ service }) => service)
+  return [...byService].flatMap(([subject, [first, ...others]]) => {
+    if (first === undefined) return []
+    const show = `cardumen work objects ${shellWord(first.path)}`
+    const facts = { subject, count: 1 + others.length, example: first.path, commands: [show, `${show} --retry`] }
+    return problem('objects-crashing', { ...facts, why: `In ${first.path}, ${first.problem}.` })
+  })
 }
 
 export async function refusalProblems(system: System): Promise<Problem[]> {

@@ -26,6 +26,7 @@ const inputs = [
     wholeNumber(1, 1e9),
   ),
   option('--skip', "fail the object's running calls, without their changes"),
+  option('--retry', 'run an alarm or a migration again that was set aside after crashes').conflicts(['skip']),
   ...hidingOptions,
   option('--json', 'print JSON, one line per object'),
 ]
@@ -42,13 +43,16 @@ export const objectsCommand = defineCommand({
     ['cardumen work objects /accounts/ana --skip', 'let the next call run'],
   ],
   async run(options, path: string | undefined) {
-    const { prefix, service, member, stuck, limit, skip, json = false } = options
+    const { prefix, service, member, stuck, limit, skip, retry, json = false } = options
     for (const each of [path, prefix]) checkedPath(each ?? '/')
-    if (path === undefined && skip) throw usageError('--skip needs the path of an object.')
+    if (path === undefined && (skip ?? retry))
+      throw usageError(`--${skip ? 'skip' : 'retry'} needs the path of an object.`)
     if (path !== undefined && (prefix ?? service ?? member ?? stuck ?? limit) !== undefined)
       throw usageError('Give either a path or the options of a list, not both.')
     await using system = await joinExisting(options)
-    const { describeObject, listObjects, skipCalls } = await import('../../services/durable/objects/inspect.ts')
+    const { describeObject, listObjects, retryObject, skipCalls } = await import(
+      '../../services/durable/objects/inspect.ts'
+    )
     if (path === undefined) {
       const pages = listObjects(
         system.internals,
@@ -60,6 +64,11 @@ export const objectsCommand = defineCommand({
       const skipped = await skipCalls(system.internals, path)
       if (json) return print(JSON.stringify({ path, skipped }))
       return note(skipped.length === 0 ? `No call of ${path} is running.` : `Skipped ${skipped.join(', ')} of ${path}.`)
+    }
+    if (retry) {
+      const isRetried = await retryObject(system.internals, path)
+      if (json) return print(JSON.stringify({ path, isRetried }))
+      return note(isRetried ? `Retried ${path}.` : `Nothing of ${path} is set aside.`)
     }
     const object = await describeObject(system.internals, path)
     if (json) return print(JSON.stringify({ ...object, state: plain(object.state, false) }))

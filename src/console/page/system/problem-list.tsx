@@ -184,6 +184,10 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
     `La programación ${subject} va con retraso`,
     'Se pone al día sola cuando desaparece la causa.',
   ],
+  'objects-crashing': (each) => [
+    `Con código apartado tras varias caídas: ${many(each, 'objeto')} de ${each.subject}`,
+    'Corrija la alarma o la migración, y reintente el objeto.',
+  ],
   'alarm-late': ({ subject }) => [
     `Una alarma del servicio ${subject} va con retraso`,
     'Se reintenta sola. Ofrezca el servicio, o corrija su operación.',
@@ -248,7 +252,7 @@ export function placeOf({ kind, subject, example }: Problem): readonly [view: st
   if (family === 'steps') return at('work', { kind: 'runs', function: subject, id: example })
   if (family === 'queue' || family === 'schedule') return at('work', { kind: `${family}s`, id: subject })
   if (family === 'subscription' || family === 'messages') return at('work', { kind: 'topics', id: subject })
-  if (family === 'alarm') return at('work', { kind: 'objects', id: example })
+  if (family === 'alarm' || kind === 'objects-crashing') return at('work', { kind: 'objects', id: example })
   if (family === 'writes') return at('work', { kind: 'runs' })
   if (family === 'service') return at('services', { id: subject })
   if (family === 'deadlock') return at('waits', {})

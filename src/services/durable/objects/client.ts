@@ -44,7 +44,15 @@ import {
   resultOf,
 } from './operation-checks.ts'
 import { copyOf, Replicas } from './replicas.ts'
-import { alarmPrefix, readObject, removeAlarms, removeObject } from './rows.ts'
+import {
+  alarmPrefix,
+  crashedPrefix,
+  forgetCrashes,
+  type ObjectRow,
+  readObject,
+  removeAlarms,
+  removeObject,
+} from './rows.ts'
 import { type OwnerParts, serveObjects } from './server.ts'
 import { Transactions } from './transactions.ts'
 import type { ObjectCallOptions, ObjectClient, ObjectServeOptions, ServedObjects } from './object-types.ts'
@@ -155,8 +163,20 @@ export class Objects {
       const operations = Object.keys(row?.alarms ?? {})
       return operations.map((operation) => ({ kind: 'alarms', name: `${row?.path} ${operation}` }))
     }
-    for await (const { entries } of pagesOf(engine, alarmPrefix))
-      yield (await Promise.all(entries.map(({ key }) => discard(key.slice(key.lastIndexOf('/') + 1))))).flat()
+    const seen = new Set<string>()
+    for (const prefix of [crashedPrefix, alarmPrefix])
+      for await (const { entries } of pagesOf(engine, prefix)) {
+        const ids = entries.map(({ key }) => key.slice(key.lastIndexOf('/') + 1)).filter((id) => !seen.has(id))
+        if (prefix === crashedPrefix) for (const id of ids) seen.add(id)
+        yield (await Promise.all(ids.map(discard))).flat()
+      }
+  }
+
+  /** Lets an alarm or a migration that is set aside begin again. Resolves to the row as it was. */
+  async retryCrashed(id: string): Promise<ObjectRow | undefined> {
+    const row = await forgetCrashes(this.#parts.member.engine, id)
+    await this.#askToRelease(id, 'retry')
+    return row
   }
 
   async #askToRelease(id: string, subject: string): Promise<void> {

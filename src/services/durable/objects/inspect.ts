@@ -14,11 +14,21 @@ import { type Resources, type ResourceTarget, type ResourceUse, readClaim } from
 import { flawOf } from '../runs/client.ts'
 import { isWorkPaused } from '../../members/work-pause.ts'
 import type { Objects } from './client.ts'
+import { crashProblemOf } from './crash-trials.ts'
 import type { ObjectActivity } from './live-object.ts'
-import { alarmPrefix, type Alarms, objectKeyOf, objectOf, objectPrefix, type ObjectRow, readObject } from './rows.ts'
+import {
+  alarmPrefix,
+  type Alarms,
+  crashedPrefix,
+  objectKeyOf,
+  objectOf,
+  objectPrefix,
+  type ObjectRow,
+  readObject,
+} from './rows.ts'
 import { copyOfState } from './object-state.ts'
 
-export { objectHolding, type ObjectRow, readObject } from './rows.ts'
+export { isSetAside, objectHolding, type ObjectRow, readObject } from './rows.ts'
 export { examineState } from './stored-state.ts'
 
 const answerMsMax = 3_000
@@ -28,6 +38,7 @@ const lateAlarmMs = 5_000
 /** How many objects of each service are read. Their rows include their states. */
 const alarmedObjectsMax = 16
 const alarmedServicesMax = 200
+const crashedObjectsMax = 100
 
 interface Parts {
   readonly member: Member
@@ -36,7 +47,7 @@ interface Parts {
   readonly objects: Objects
 }
 
-type ListedObject = Pick<ObjectRow, 'path' | 'service' | 'version' | 'state' | 'alarms'> & {
+type ListedObject = Pick<ObjectRow, 'path' | 'service' | 'version' | 'state' | 'alarms' | 'migration'> & {
   readonly id: string
   readonly flaw?: string
 }
@@ -82,6 +93,17 @@ export async function objectsWithNextAlarms(engine: Engine): Promise<ListedObjec
   return rows.flatMap((entry) => (entry === undefined ? [] : listedObjectOf(entry)))
 }
 
+/** The first objects with an alarm or a migration that is set aside. */
+export async function crashedObjects(engine: Engine): Promise<(ListedObject & { readonly problem: string })[]> {
+  const { entries } = await engine.list(crashedPrefix, { entriesMax: crashedObjectsMax })
+  const rows = await Promise.all(entries.map(({ key }) => engine.get(objectKeyOf(key.slice(crashedPrefix.length)))))
+  return rows.flatMap((entry) => {
+    const object = entry && listedObjectOf(entry)
+    const problem = object && crashProblemOf(object)
+    return object === undefined || problem === undefined ? [] : { ...object, problem }
+  })
+}
+
 /** One object as a listing shows it. Undefined if it has no state yet. */
 export async function summaryOfObject(parts: Parts, id: string): Promise<ObjectSummary | undefined> {
   const entry = await parts.member.engine.get(objectKeyOf(id))
@@ -112,6 +134,13 @@ export async function skipCalls(parts: Parts, target: ResourceTarget): Promise<r
   const { id, service, path } = await existing(parts, target, { rights: rights.modify, operation: 'skip' })
   if ((await readClaim(parts.member.engine, id)) === undefined) return []
   return await parts.objects.ownersOf(service).ask(id, `Skipping in ${path}`, {}, (owner, each) => owner.skip(id, each))
+}
+
+/** Resolves to false if nothing of the object was set aside. */
+export async function retryObject(parts: Parts, target: ResourceTarget): Promise<boolean> {
+  const { id } = await existing(parts, target, { rights: rights.modify, operation: 'retry' })
+  const before = await parts.objects.retryCrashed(id)
+  return before !== undefined && crashProblemOf(before) !== undefined
 }
 
 /** The object's service as its owner has it, without schemas. */
@@ -147,7 +176,7 @@ async function summaryOf({ member, objects }: Parts, row: ListedObject): Promise
   const problem =
     claim !== undefined && answer === undefined
       ? 'its owner does not answer'
-      : (row.flaw ?? problemOf(answer?.running ?? [], alarms, member))
+      : (row.flaw ?? crashProblemOf(row) ?? problemOf(answer?.running ?? [], alarms, member))
   const sizeBytes = sizeOf(row)
   return { path, service, version, sizeBytes, alarms, owner: claim && memberOf(claim.address), ...answer, problem }
 }

@@ -9,11 +9,12 @@ import { decode, encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import { defineService, type ObjectOptions } from '../../../kernel/service.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
+import { encodeRow } from '../../../store/row-formats.ts'
 import type { System } from '../../system.ts'
 import type { DurableClient } from '../runs/client.ts'
 import { CallNumbers } from './call-numbers.ts'
 import { LiveObject, type ObjectCall } from './live-object.ts'
-import { readObject, removeObject } from './rows.ts'
+import { forgetCrashes, objectKeyOf, readObject, removeObject } from './rows.ts'
 import type { ChangeContext } from './object-types.ts'
 import { WaitingCalls } from './waiting-calls.ts'
 
@@ -286,6 +287,34 @@ describe('a guard', () => {
 })
 
 describe('an alarm', () => {
+  it('counts its beginning, which an orderly close takes back', () =>
+    play(async ({ object, change }, system) => {
+      const begun = async () => (await readObject(system.internals.member.engine, 'id'))?.alarms['ring']?.begun
+      await change(({ setAlarm }) => setAlarm('ring', 1_000))
+      await object.close()
+      const next = await open(system, {}, () => new Promise(() => undefined))
+      await system.sleep(2_000)
+      assert.equal(await begun(), 1)
+      await next.object.close()
+      assert.deepEqual([await begun(), await rowsOf(system, 'object/alarm/')], [undefined, 1])
+    }))
+
+  it('rings no more after five crashes, until it is retried', () =>
+    play(async ({ object, change }, system) => {
+      const { engine } = system.internals.member
+      await change(({ setAlarm }) => setAlarm('ring', 1_000))
+      await object.close()
+      const row = (await readObject(engine, 'id')) ?? assert.fail()
+      await engine.put(objectKeyOf('id'), encodeRow({ ...row, alarms: { ring: { atMs: 0, begun: 5 } } }))
+      for (const rings of [0, 1]) {
+        const next = await open(system)
+        await system.sleep(2_000)
+        assert.equal(await next.read(sum), rings)
+        await next.object.close()
+        await forgetCrashes(engine, 'id')
+      }
+    }))
+
   it('survives a move, is tried again after a failure, and takes effect once', () =>
     play(async ({ object, change }, system) => {
       for (const delayMs of [1_000, 3_000]) await change(({ setAlarm }) => setAlarm('ring', delayMs))

@@ -18,6 +18,7 @@ import type { Begun, Waits } from '../../../kernel/task-waits.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import { isWorkPaused } from '../../members/work-pause.ts'
 import { operationCountOf, type PlannedStart, type RunChange } from '../runs/client.ts'
+import { beginTrial, isSuspect } from './crash-trials.ts'
 import {
   definitionOf,
   type Effect,
@@ -27,7 +28,7 @@ import {
   withoutAlarm,
 } from './handler-invocation.ts'
 import { mustReopen, ObjectRecord, type RecordedCall, type RecordParts, type WrittenRow } from './object-record.ts'
-import { nextAlarmOf } from './rows.ts'
+import { type Alarm, nextAlarmOf } from './rows.ts'
 import { tooManyWait, type WaitingCalls } from './waiting-calls.ts'
 
 export const timeLimitMsDefault = 10_000
@@ -103,6 +104,8 @@ export class LiveObject {
   /** While set, a transaction may have committed a state that this member has not seen. */
   #inDoubt: PromiseWithResolvers<void> | undefined
   #cancelAlarm: Cancel | undefined
+  /** The latest alarm that has begun here, as it was before and as it is stored until its end. */
+  #ringing: { readonly operation: string; readonly before: Alarm; readonly counted: Alarm } | undefined
 
   /**
    * @param created - the row from `firstRowOf`, if it was committed with the claim.
@@ -208,6 +211,7 @@ export class LiveObject {
     const refusal = (): CardumenError => (reason ??= mustReopen(this.#parts.path))
     this.#isClosed = true
     this.#cancelAlarm?.()
+    this.#uncountAlarm()
     this.#inDoubt?.resolve()
     for (const running of this.#running) running.stop(refusal())
     for (const task of [...this.#guarded, ...this.#tasks.splice(0)]) task.fail(refusal())
@@ -404,7 +408,7 @@ export class LiveObject {
     if (next === undefined || this.#isClosed) return
     const delayMs = Math.min(alarmCheckMs, Math.max(0, Math.ceil(next[1].atMs - clock.wallMs())))
     const onTime = (): void =>
-      this.#add({ take: () => this.#ringAlarm(), fail: reportAs(this.#parts.member, 'ring an alarm', anyOutage) })
+      void this.#queueAlarm(next[1]).catch(reportAs(this.#parts.member, 'ring an alarm', anyOutage))
     this.#cancelAlarm = clock.after(this.#mayRing ? delayMs : alarmCheckMs, onTime, { background: true })
   }
 
@@ -412,13 +416,40 @@ export class LiveObject {
     return this.#parts.owned.isOurs() && !isWorkPaused(this.#parts.member)
   }
 
-  /** The commit of the alarm's change also removes the alarm. */
-  async #ringAlarm(): Promise<void> {
+  /** A suspect waits for its trial outside the queue, so that the object takes calls meanwhile. */
+  async #queueAlarm({ begun = 0 }: Alarm): Promise<void> {
+    using trial = isSuspect(begun) ? await beginTrial(this.#parts.member) : undefined
+    await new Promise<void>((resolve, fail) => {
+      this.#add({ take: () => this.#ringAlarm(trial !== undefined).then(resolve), fail })
+    })
+    if (trial !== undefined) await this.#record.pending
+  }
+
+  /** An orderly close is not a crash. */
+  #uncountAlarm(): void {
+    const ringing = this.#ringing
+    const { state, alarms } = this.#record.latest
+    if (ringing === undefined || alarms[ringing.operation] !== ringing.counted || this.#record.hasFailed) return
+    this.#record.apply({ state, alarms: { ...alarms, [ringing.operation]: ringing.before } })
+  }
+
+  /** One commit counts the beginning (`crash-trials.ts`). The commit of the alarm's change also removes the alarm. */
+  async #ringAlarm(isOnTrial: boolean): Promise<void> {
     const { member, service, path } = this.#parts
     const { state, alarms } = this.#record.latest
     const next = nextAlarmOf(alarms)
     if (next === undefined || next[1].atMs > member.clock.wallMs() || !this.#mayRing) return this.#watchAlarms()
-    const [operation, { failures = 0 }] = next
+    const [operation, before] = next
+    const { failures = 0, begun = 0 } = before
+    if (isSuspect(begun) && !isOnTrial) return this.#watchAlarms()
+    const counted = { ...before, begun: begun + 1 }
+    this.#ringing = { operation, before, counted }
+    this.#record.apply({ state, alarms: { ...alarms, [operation]: counted } })
+    await this.#record.pending
+    if (this.#isClosed || !this.#mayRing) {
+      this.#uncountAlarm()
+      return this.#watchAlarms()
+    }
     const name = `alarm ${service.name}/${operation}`
     const span = member.tracer?.startUnder(undefined, {
       name,

@@ -28,13 +28,15 @@ import {
 } from '../runs/client.ts'
 import type { RunMention } from '../replay/step.ts'
 import { answerNameOf, type CallNumber, LatestAnswers } from './call-numbers.ts'
+import { beginTrial, crashProblemOf, isSuspect } from './crash-trials.ts'
 import type { HandlerParts, Snapshot } from './handler-invocation.ts'
 import {
-  alarmKeyOf,
   answerPrefixOf,
   type AnswerRow,
   dataPrefixOf,
   deletionsOf,
+  indexWritesOf,
+  isSetAside,
   noteUser,
   objectKeyOf,
   type ObjectRow,
@@ -116,6 +118,11 @@ export class ObjectRecord {
     return this.#stored?.row.count ?? 0
   }
 
+  /** A commit has failed, so nothing more can be applied. */
+  get hasFailed(): boolean {
+    return this.#failure !== undefined
+  }
+
   /** Settles when the current value of `latest` is committed. Undefined if it is committed already. */
   get pending(): Promise<void> | undefined {
     return this.#failure === undefined ? (this.#open ?? this.#sent)?.done.promise : Promise.reject(this.#failure)
@@ -127,9 +134,45 @@ export class ObjectRecord {
       await this.#adopt(created)
       return
     }
-    const { member, service, path } = this.#parts
+    const { member, service } = this.#parts
     const entry = await member.engine.get(this.#key)
     const row = entry && (await this.#adopt(entry))
+    await (row !== undefined && row.version < versionOf(service) ? this.#migrate(row) : this.#openState(row))
+  }
+
+  /** The commit of the migrated state clears the count. */
+  async #migrate(row: ObjectRow): Promise<void> {
+    const { member, service, path } = this.#parts
+    const version = versionOf(service)
+    const migration = row.migration?.version === version ? row.migration : { version, begun: 0 }
+    if (isSetAside(migration))
+      throw new CardumenError('state-refused', `${path} is not opened: ${crashProblemOf(row)}.`, {
+        hint: 'The stored state is unchanged. Fix the migration, and run "cardumen work objects PATH --retry".',
+      })
+    using _trial = isSuspect(migration.begun) ? await beginTrial(member) : undefined
+    await this.#replaceRow({ ...row, migration: { version, begun: migration.begun + 1 } })
+    try {
+      await this.#openState(row)
+    } catch (error) {
+      await this.#replaceRow({ ...row, migration: undefined })
+      throw error
+    }
+  }
+
+  async #replaceRow(row: ObjectRow): Promise<void> {
+    const { id, path, owned } = this.#parts
+    const key = this.#key
+    const then: Operation[] = [
+      { kind: 'put', key, value: encodeRow(row) },
+      ...indexWritesOf(id, this.#stored?.row, row),
+    ]
+    const { succeeded, revision } = await owned.commit({ conditions: [asRead(key, this.#stored)], then })
+    if (!succeeded) throw mustReopen(path)
+    this.#stored = { row, revision }
+  }
+
+  async #openState(row: ObjectRow | undefined): Promise<void> {
+    const { service, path } = this.#parts
     const opened = row && (await openState(service, row, this.committed.state))
     const state = opened?.state ?? (await firstState(service, path))
     this.unknownNames = opened && unknownNamesOf(opened)
@@ -368,12 +411,8 @@ export class ObjectRecord {
     writes.then.push({ kind: 'put', key: this.#key, value })
     if (before?.holder !== undefined && before.holder !== holder && !(before.state instanceof Uint8Array))
       writes.then.push(...deletionsOf(before.holder), ...retentionOf(before.state, before.holder, nowMs))
-    if (before?.alarms !== row.alarms) {
-      const from = before && alarmKeyOf(id, before)
-      const to = alarmKeyOf(id, row)
-      if (from !== to) writes.then.push(...deletionsOf(from))
-      if (from !== to && to !== undefined) writes.then.push({ kind: 'put', key: to, value: empty })
-    }
+    if (before?.alarms !== row.alarms || before.migration !== undefined)
+      writes.then.push(...indexWritesOf(id, before, row))
     return { row, value, obsolete }
   }
 

@@ -6,6 +6,7 @@
  *     object/data/ID/answer/call/ADDRESS/N  an answer to a numbered call that is too large for the object's row
  *     object/data/ID/state/NAME           empty; holds the file of a large state
  *     object/alarm/"SERVICE"/TIME/ID      empty; the object's next alarm
+ *     object/crashed/ID                   empty; an alarm or the migration of the object is set aside
  */
 import { chunksOf } from '../../../base/chunks.ts'
 import { attempt } from '../../../base/thrown.ts'
@@ -19,16 +20,22 @@ import { mayAnyRepeat, scoped, withUser } from '../runs/client.ts'
 import type { StoredCaller } from './call-numbers.ts'
 
 export const alarmPrefix = 'object/alarm/'
+export const crashedPrefix = 'object/crashed/'
 export const objectPrefix = 'object/row/'
 export const dataPrefix = 'object/data/'
 /** Each removal has a condition, and by default etcd takes fewer of those than of writes. */
 const removalsAtOnce = operationsPerTransactionMax / 2
+
+/** An alarm or a migration is set aside when it has begun so often in a row without an end (`crash-trials.ts`). */
+export const crashesMax = 5
 
 export interface Alarm {
   readonly atMs: number
   /** How often its operation has failed in a row, and the message of the last error. */
   readonly failures?: number
   readonly problem?: string
+  /** How often in a row its operation has begun without an end. */
+  readonly begun?: number | undefined
 }
 
 /** An object's alarms, by the name of the operation. */
@@ -50,6 +57,8 @@ export interface ObjectRow {
   readonly callers: readonly StoredCaller[]
   /** When expired answers were last removed. */
   readonly sweptAtMs: number
+  /** How often in a row the migration to this version has begun without an end. */
+  readonly migration?: { readonly version: number; readonly begun: number } | undefined
 }
 
 export interface AnswerRow {
@@ -81,10 +90,32 @@ export function alarmPrefixOf(service: string): string {
 }
 
 export function nextAlarmOf(alarms: Alarms): readonly [operation: string, alarm: Alarm] | undefined {
-  return Object.entries(alarms).toSorted(([, left], [, right]) => left.atMs - right.atMs)[0]
+  return Object.entries(alarms)
+    .filter(([, alarm]) => !isSetAside(alarm))
+    .toSorted(([, left], [, right]) => left.atMs - right.atMs)[0]
 }
 
-export function alarmKeyOf(id: string, { service, alarms }: ObjectRow): string | undefined {
+export function isSetAside(code: Pick<Alarm, 'begun'> | undefined): boolean {
+  return (code?.begun ?? 0) >= crashesMax
+}
+
+/** What must be written with an object's row, so that its indexes follow. */
+export function indexWritesOf(id: string, before: ObjectRow | undefined, after: ObjectRow | undefined): Operation[] {
+  return [alarmKeyOf, crashedKeyOf].flatMap((keyOf): Operation[] => {
+    const from = before && keyOf(id, before)
+    const to = after && keyOf(id, after)
+    if (from === to) return []
+    return to === undefined
+      ? deletionsOf(from)
+      : [...deletionsOf(from), { kind: 'put', key: to, value: new Uint8Array(0) }]
+  })
+}
+
+function crashedKeyOf(id: string, { alarms, migration }: ObjectRow): string | undefined {
+  return [migration, ...Object.values(alarms)].some(isSetAside) ? crashedPrefix + id : undefined
+}
+
+function alarmKeyOf(id: string, { service, alarms }: ObjectRow): string | undefined {
   return timedKey(alarmPrefixOf(service), nextAlarmOf(alarms)?.[1].atMs, id)
 }
 
@@ -104,7 +135,7 @@ export async function removeObject(engine: Engine, id: string): Promise<void> {
     for (let entry = await engine.get(key); entry !== undefined; entry = await engine.get(key))
       await engine.transact({
         conditions: [asRead(key, entry)],
-        then: deletionsOf(key, alarmKeyOf(id, objectOf(entry))),
+        then: [...deletionsOf(key), ...indexWritesOf(id, objectOf(entry), undefined)],
       })
     await removeRows(engine, dataPrefixOf(id), () => Promise.resolve(true))
   })
@@ -158,14 +189,31 @@ export async function objectHolding(engine: Engine, key: string): Promise<string
 }
 
 /** Resolves to the row as it was. An owner's next commit fails, but it keeps the alarms in memory: have it let go. */
-export async function removeAlarms(engine: Engine, id: string): Promise<ObjectRow | undefined> {
+export function removeAlarms(engine: Engine, id: string): Promise<ObjectRow | undefined> {
+  return rewrite(engine, id, (row) => (Object.keys(row.alarms).length === 0 ? undefined : { ...row, alarms: {} }))
+}
+
+/** Like `removeAlarms`, but lets the alarms and the migration that are set aside begin again. */
+export function forgetCrashes(engine: Engine, id: string): Promise<ObjectRow | undefined> {
+  return rewrite(engine, id, (row) => {
+    if (crashedKeyOf(id, row) === undefined) return undefined
+    const alarms = Object.entries(row.alarms).map(([name, alarm]) => [name, { ...alarm, begun: undefined }] as const)
+    return { ...row, alarms: Object.fromEntries(alarms), migration: undefined }
+  })
+}
+
+async function rewrite(
+  engine: Engine,
+  id: string,
+  change: (row: ObjectRow) => ObjectRow | undefined,
+): Promise<ObjectRow | undefined> {
   const key = objectKeyOf(id)
   for (;;) {
     const entry = await engine.get(key)
     const row = entry && objectOf(entry)
-    if (row === undefined || nextAlarmOf(row.alarms) === undefined) return row
-    const put: Operation = { kind: 'put', key, value: encodeRow({ ...row, alarms: {} } satisfies ObjectRow) }
-    const then = [put, ...deletionsOf(alarmKeyOf(id, row))]
+    const after = row && change(row)
+    if (after === undefined) return row
+    const then: Operation[] = [{ kind: 'put', key, value: encodeRow(after) }, ...indexWritesOf(id, row, after)]
     if ((await engine.transact({ conditions: [asRead(key, entry)], then })).succeeded) return row
   }
 }

@@ -30,6 +30,7 @@ import { retryInBackground } from '../../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
 import type { Contents } from '../../contents/client.ts'
 import { referenceConditions, type StoredValue } from '../../contents/interface.ts'
+import { crashingCall, ownerDeathsMax } from '../../naming/resources/client.ts'
 import { callingRun, type RunMention } from '../replay/step.ts'
 import { mayAnyRepeat, operationCountOf, type RunChange, together } from '../runs/client.ts'
 import { keyRetentionMsDefault } from './object-record.ts'
@@ -111,6 +112,7 @@ export class Transactions {
   async #repeat<Result>(progress: Progress<Result>): Promise<Result> {
     const { member } = this.#parts
     let earlier = await this.#earlierResult(progress)
+    let deaths = 0
     for (let failures = 0; earlier === undefined; failures++) {
       if (member.endError !== undefined) throw refusalAfter(member.endError, subject)
       const { attempt, signal } = progress
@@ -124,6 +126,7 @@ export class Transactions {
         if (earlier !== undefined) break
         const { failure } = attempt
         if (failure === undefined || !isTemporaryFor('transaction', failure)) throw failure ?? error
+        if (failure.code === 'member-died' && ++deaths === ownerDeathsMax) throw crashingCall(subject, 'no')
       }
       progress.previous = attempt
       progress.attempt = new TransactionAttempt(this.#parts)

@@ -50,7 +50,7 @@ import { serveResources } from './server.ts'
 
 export { claimKeyOf, type ClaimRow, readClaim } from './offers.ts'
 export { activeMaxDefault, idleMsDefault, OwnedResources } from './owned-resources.ts'
-export { Owners } from './resource-owners.ts'
+export { crashingCall, ownerDeathsMax, Owners } from './resource-owners.ts'
 export { forgetRetired } from './retirement.ts'
 export { resourceIs, resourceKeyOf, readResource } from './rows.ts'
 

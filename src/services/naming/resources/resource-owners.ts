@@ -27,6 +27,8 @@ import { chooseOwner, offerPrefixOf, type OfferRow, readClaim } from './offers.t
 const ownersKnownMax = 65_536
 const retryDelayMsMin = 5
 const retryDelayMsMax = 250
+/** A call may be what crashes its owners, so it is given up when so many have died with it. */
+export const ownerDeathsMax = 5
 
 export interface Offer<Ops extends Operations> extends OfferRow {
   readonly client: Client<Ops>
@@ -76,7 +78,7 @@ export class Owners<Ops extends Operations> {
   /**
    * Repeats `call` until an owner has answered, so it must be safe to repeat. Waits while there is none.
    * @param subject - begins the messages of errors.
-   * @throws CardumenError `timed-out`, `cancelled`, the member's `endError`, and what the owner throws.
+   * @throws CardumenError `timed-out`, `cancelled`, `member-died`, the member's `endError`, and what the owner throws.
    */
   async ask<Answer>(
     id: string,
@@ -90,6 +92,7 @@ export class Owners<Ops extends Operations> {
     const leftMs = (): number => Math.max(0, deadline - clock.now())
     let ran: Executed = 'no'
     let obstacle: CardumenError | undefined
+    let deaths = 0
     for (let failures = 0; failures === 0 || (leftMs() > 0 && signal?.aborted !== true); failures++) {
       try {
         const known = failures === 0 ? this.#offers.get(this.#known.get(id) ?? '') : undefined
@@ -104,6 +107,8 @@ export class Owners<Ops extends Operations> {
         if (endError !== undefined) throw restated(refusalAfter(endError, subject), { executed: ran })
         if (error.code === 'timed-out') this.#known.delete(id)
         if (!isTemporaryFor('owner', error)) throw showCallSite(afterEarlierTries(this.#about(subject, error), ran))
+        if (error.code === 'member-died' && error.executed !== 'no' && ++deaths === ownerDeathsMax)
+          throw showCallSite(crashingCall(subject, ran))
         obstacle = error
       }
       const retryDelayMs = Math.min(backoffMs(failures, retryDelayMsMin, retryDelayMsMax), leftMs())
@@ -165,4 +170,9 @@ export class Owners<Ops extends Operations> {
       this.member.background.report('read the offer of an owner', error)
     }
   }
+}
+
+export function crashingCall(subject: string, executed: Executed): CardumenError {
+  const message = `${subject} was given up, because ${ownerDeathsMax} owners have died while they had the call.`
+  return new CardumenError('member-died', message, { executed, hint: 'Look in their logs for a handler that crashes.' })
 }

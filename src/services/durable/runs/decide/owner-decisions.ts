@@ -106,7 +106,10 @@ export function appended(
   entries: readonly StoredEntry[],
   version: string,
 ): { readonly row: DraftRow; readonly parts: PartWrite[] } {
-  const row: DraftRow = { ...before, losses: 0 }
+  // Each execution notes again that its undo begins, so that is no progress since a crash.
+  const isProgress =
+    entries.length === 0 || !entries.every((entry) => entry.kind === 'undo' && entry.note === 'undoing')
+  const row: DraftRow = { ...before, losses: isProgress ? 0 : before.losses }
   if (row.wasSpared === true) row.wasSpared = undefined
   const { versions } = before
   if (versions.at(-1) !== version)
