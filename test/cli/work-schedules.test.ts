@@ -52,19 +52,30 @@ it('tells the program that has declared a schedule that it was removed', slow, a
   await assert.rejects(system.schedules.get('/leap').describe(), { code: 'name-unknown' })
 })
 
-it('removes the name of a removed schedule, and with --destroy its capabilities stay dead', slow, async () => {
-  await using box = new Sandbox()
-  const system = await box.member('m1')
-  const { send } = system.open(defineWork<{ send(): void }>('mail'))
-  const declare = () => system.schedule('/leap', '0 2 29 2 *', send)
-  const schedule = await declare()
-  const { capability } = await system.directory.lookup('/leap')
-  for (const flags of [[], ['--destroy']]) {
-    await system.internals.resources.existing(capability, ['schedule'])
+it(
+  'rm and enter deal with the name of a removed schedule, and with a schedule whose name was removed',
+  slow,
+  async () => {
+    await using box = new Sandbox()
+    const system = await box.member('m1')
+    const { send } = system.open(defineWork<{ send(): void }>('mail'))
+    const declare = () => system.schedule('/leap', '0 2 29 2 *', send)
+    const schedule = await declare()
+    const succeed = async (...args: string[]): Promise<void> => {
+      const { code, stderr } = await box.run(args)
+      assert.equal(code, 0, stderr)
+    }
     await schedule.remove()
-    const { code, stderr } = await box.run(['rm', ...flags, '/leap'])
-    assert.equal(code, 0, stderr)
-    await declare()
-  }
-  await assert.rejects(system.internals.resources.existing(capability, ['schedule']), { code: 'object-unknown' })
-})
+    await succeed('rm', '--destroy', '/leap')
+    await (await declare()).pause()
+    for (const [command, option, isPaused] of [
+      ['enter', '--restore', true],
+      ['rm', '--destroy', false],
+    ] as const) {
+      await system.directory.remove('/leap')
+      await assert.rejects(declare(), { code: 'name-clash', hint: new RegExp(`"cardumen ${command} ${option} /leap"`) })
+      await succeed(command, option, '/leap')
+      assert.equal((await (await declare()).describe()).isPaused, isPaused)
+    }
+  },
+)

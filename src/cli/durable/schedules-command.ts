@@ -52,7 +52,7 @@ async function find({ internals: { resources, schedules: scheduleClient } }: Sys
   await resources.existing(path, ['schedule']).catch(async (error: unknown) => {
     if (!isCardumenError(error, 'name-unknown')) throw error
     for await (const listed of scheduleClient.list())
-      if (listed.path === path) return await resources.open(path, 'schedule', 'read')
+      if (listed.path === path) return await resources.restore(path, 'schedule')
     throw error
   })
   return scheduleClient.get(path)

@@ -23,6 +23,7 @@ import {
   patternHelp,
   splitTarget,
 } from '../../admin/path-text.ts'
+import { usageError } from '../../admin/errors.ts'
 import { parseMasks, withMasks } from '../../admin/rights-text.ts'
 import { capabilitiesOf, targetHelp } from '../shell/target.ts'
 import { note } from '../shell/terminal.ts'
@@ -74,9 +75,13 @@ export const enterCommand = defineCommand({
     'Enters the capabilities of TARGET under PATH: for a service, those of all its servers; for a path, those of its row.',
   inputs: [
     argument('<path>', 'the new name'),
-    argument('<target...>', 'what the name leads to; several are treated as replicas'),
+    argument('[target...]', 'what the name leads to; several are treated as replicas'),
     masksOption,
     option('--replace', 'replace what the name leads to now; its masks stay').conflicts('masks'),
+    option('--restore', 'in place of a target: the object, queue or the like whose name this was').conflicts([
+      'masks',
+      'replace',
+    ]),
   ],
   notes: [targetHelp, masksHelp],
   examples: [
@@ -84,14 +89,17 @@ export const enterCommand = defineCommand({
     ['cardumen enter /services/mail - < mail.cap', 'a capability from a file'],
     ['cardumen enter /services/mail env:MAIL', 'a capability from a variable'],
     ['cardumen enter /here/mail /services/mail', 'a second name for the same object'],
+    ['cardumen enter --restore /accounts/ana', 'undo the removal of that name'],
   ],
   async run(options, given: string, targets: readonly string[]) {
     const name = lastName(checkedPath(given))
+    if ((options.restore === true) === targets.length > 0) throw usageError('Give either a target or --restore.')
     // Only files and their folders get escaped names; here the directory's own rules apply.
     if (options.replace !== true && name !== '') nameOf(name)
     const masks = masksOf(options.masks)
     await using system = await joinExisting(options)
     const path = await meantRowPath(system, given)
+    if (options.restore === true) return await restoreName(system, path)
     const capabilities: Capability[] = []
     for (const target of targets) capabilities.push(...(await capabilitiesOf(system, target)))
     if (options.replace === true) {
@@ -102,6 +110,13 @@ export const enterCommand = defineCommand({
     }
   },
 })
+
+async function restoreName(system: System, path: string): Promise<void> {
+  if (await system.internals.resources.restore(path)) return
+  throw new CardumenError('name-unknown', `${path} is not a removed name whose object still has state.`, {
+    hint: 'Give the path under which the object was created. For a file, use "cardumen undelete".',
+  })
+}
 
 export const mkdirCommand = defineCommand({
   name: 'mkdir',
@@ -137,7 +152,7 @@ export const rmCommand = defineCommand({
   name: 'rm',
   summary: 'remove names from their directories',
   description:
-    'Removes the name. The object stays: anyone who holds a capability for it can still use it.\nWith --destroy, the object is destroyed first, and the name is removed only if that succeeded.',
+    'Removes the name. The object stays: anyone who holds a capability for it can still use it.\nWith --destroy, the object is destroyed first, and the name is removed only if that succeeded. It also destroys the state that a removed name has left.',
   inputs: [
     argument('<path...>', 'names to remove, or patterns'),
     option('-r, --recursive', 'also empty and destroy directories, unless they have a name elsewhere').conflicts(
@@ -167,8 +182,10 @@ async function remove(system: System, path: string, options: RmOptions, isPatter
   const rowPath = rowPathOf(path)
   if (options.destroy === true) {
     const found = await system.directory.lookup(rowPath).catch(async (error: unknown) => {
-      if (!isCardumenError(error, 'name-unknown') || !(await system.directory.destroyRetired(rowPath))) throw error
-      return undefined
+      if (!isCardumenError(error, 'name-unknown')) throw error
+      if (await system.internals.resources.restore(rowPath)) return await system.directory.lookup(rowPath)
+      if (await system.directory.removeRetired(rowPath)) return undefined
+      throw error
     })
     if (found === undefined) return
     for (const capability of found.capabilities) await system.standard(capability).destroy()

@@ -376,19 +376,20 @@ export class ServiceClient implements Omit<Services, 'reportReady'> {
     const use = { rights: operation === 'describe' ? rights.read : rights.admin, operation }
     return await request(member, { ...options, subject: `${operation} ${path}` }, async (progress) => {
       const found = await this.#parts.lookUp?.(path)
-      if (found === undefined && operation !== 'keep') await this.#requireName(path)
+      if (found === undefined && operation !== 'keep') await this.#requireName(path, operation === 'remove')
       return await attempt(await resources.open(found ?? path, 'service', use, { signal: progress.signal }), progress)
     })
   }
 
   /** Only a declaration creates a name. But a service outlives its name, and gets it back so that it can be stopped. */
-  async #requireName(path: string): Promise<void> {
+  async #requireName(path: string, isRemoval: boolean): Promise<void> {
     try {
       await this.#parts.resources.existing(path, ['service'])
     } catch (error) {
       if (!isCardumenError(error, 'name-unknown')) throw error
       const { services } = await View.read(this.#parts.member.engine)
       if (![...services.values()].some((row) => row.path === path)) throw error
+      if (isRemoval) await this.#parts.resources.restore(path, 'service')
     }
   }
 }

@@ -118,11 +118,13 @@ describe('a new object', () => {
         assert.equal((await world.on('m1', (system) => rowsOf(system, prefix))).length, 1 + paths.length)
     }))
 
-  it('keeps the state and the owner of a name that was removed, awake or asleep', () =>
+  it('keeps the state and the owner of a name that was removed and restored, awake or asleep', () =>
     play(async (world) => {
       const paths = pathsOf(6)
-      const removeNames = (): Promise<unknown> =>
-        world.on('m1', (system) => Promise.all(paths.map((path) => system.directory.remove(path))))
+      const removeNames = async (): Promise<void> => {
+        await world.on('m1', (system) => Promise.all(paths.map((path) => system.directory.remove(path))))
+        await world.on('m3', ({ internals }) => Promise.all(paths.map((path) => internals.resources.restore(path))))
+      }
       await addAll(world, 'm1', paths)
       await serve(world, 'm3')
       await world.on('m3', (system) => system.open(Counter, '/counters/first').get())

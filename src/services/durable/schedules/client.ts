@@ -164,7 +164,7 @@ export class ScheduleClient implements Schedules {
         history,
         whenNew,
       })
-      if (before === undefined) await this.#keepName(target, guard)
+      if (before === undefined) await this.#keepName(target, resource, guard)
       this.#histories.set(resource.id, waits ? 'waited' : 'applied')
       isNewEnd = !waits && before?.endAtMs !== endAtMs
       if (before !== undefined) this.#warnIfKept(before, declaration, waits)
@@ -237,14 +237,22 @@ export class ScheduleClient implements Schedules {
     await this.onDestroyed(resource.id, guard)
     if (typeof target !== 'string') return
     await resources.retire(target, resource)
-    if ((await readSchedule(member.engine, resource.id)).row !== undefined) await this.#keepName(target, guard)
+    if ((await readSchedule(member.engine, resource.id)).row !== undefined)
+      await this.#keepName(target, resource, guard)
   }
 
-  /** A removal and a declaration may overlap. Each looks at the other's write after its own, so one restores the name. */
-  async #keepName(target: ResourceTarget, { signal }: WriteGuard): Promise<void> {
+  /**
+   * A removal and a declaration may overlap. Each looks at the other's write after its own, so one restores the name. The
+   * removal has ended a capability for good, so a declaration with that is taken back.
+   */
+  async #keepName(target: ResourceTarget, { id }: Resource, guard: WriteGuard): Promise<void> {
     const { resources } = this.#parts
-    if (typeof target === 'string') await resources.reopen(target, 'schedule', 'read', signal)
-    else await resources.revive(target, { rights: rights.modify, operation: 'declare' })
+    if (typeof target === 'string') await resources.restore(target, 'schedule')
+    else
+      await resources.existing(target, ['schedule']).catch(async (error: unknown) => {
+        if (isCardumenError(error, 'object-unknown')) await this.onDestroyed(id, guard)
+        throw error
+      })
   }
 
   /** All schedules of the system, whatever this process's rights are, for the command line. */
@@ -443,8 +451,7 @@ export class ScheduleClient implements Schedules {
     const use = { rights: operation === 'describe' ? rights.read : rights.modify, operation }
     const subject = `${operation} ${isPath ? target : 'schedule'}`
     return await request(member, { subject, signal, timeoutMs }, async (guard) => {
-      // Only a declaration creates a name, or revives a capability.
-      if (!isPath && operation === 'declare') await resources.revive(target, use)
+      // Only a declaration creates a name.
       const resource =
         isPath && operation !== 'declare'
           ? await resources.existing(target, ['schedule'], use)

@@ -4,7 +4,7 @@ import { describe, it, mock } from 'node:test'
 import { Cron } from 'croner'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
-import { allRights, rights } from '../../../kernel/capabilities/rights.ts'
+import { rights } from '../../../kernel/capabilities/rights.ts'
 import { installGuards } from '../../../simulator/node/guards/guards.ts'
 import type { Transaction } from '../../../platform/engine.ts'
 import { memberScenario } from '../../../simulator/members/member-scenario.ts'
@@ -337,34 +337,22 @@ describe('a schedule', () => {
     await elsewhere()
   })
 
-  play('revives its capabilities and masks when it is declared again, except revoked ones', async (stage) => {
+  play('leaves no capability that reaches the next schedule of its path', async (stage) => {
     const { world, system, module, declare } = stage
-    const schedule = await declare('@daily')
-    const revoked = (await system.directory.lookup(path)).capability.restrict({ rights: rights.read })
-    await system.standard(path).revoke({ capability: revoked })
-    await system.directory.chmod(path, [allRights, 0, 0, 0])
-    const { capability } = await system.directory.lookup(path)
     const elsewhere = (member: string) =>
       world.on(member, (other) =>
         other.schedule(path, '@daily', other.import<{ tick(): void }>('file:///ticks.ts').tick),
       )
-    const declarations = [
-      () => declare('@daily'),
-      () => Promise.all(workers.map(elsewhere)),
-      () => system.schedule(capability, '@daily', module.tick),
-      () => world.sleep(2_000).then(() => system.schedule(capability, '@daily', module.tick)),
-      () => system.directory.remove(path).then(() => declare('@daily')),
-    ]
-    for (const declareAgain of declarations) {
-      await schedule.remove()
-      assert.deepEqual(await Array.fromAsync(system.directory.list('/schedules')), [])
-      await assert.rejects(system.schedules.get(capability).describe(), { code: 'object-unknown' })
-      await assert.rejects(system.schedule(capability.restrict({ rights: rights.read }), '@daily', module.tick))
+    for (const declareAgain of [() => declare('@daily'), () => Promise.all(workers.map(elsewhere))]) {
+      await declare('@daily')
+      const { capability } = await system.directory.lookup(path)
+      await system.schedules.get(capability).describe()
+      await world.on('m1', (other) => other.schedules.get(path).remove())
+      await assert.rejects(system.schedule(capability, '@daily', module.tick), { code: 'object-unknown' })
+      assert.deepEqual(await keysOf(system, 'schedule/row/'), [])
       await declareAgain()
-      assert.equal((await system.schedules.get(capability).describe()).path, path)
-      assert.deepEqual(await system.directory.getMasks(path), [allRights, 0, 0, 0])
-      await assert.rejects(system.schedules.get(revoked).describe(), { code: 'capability-revoked' })
-      assert.deepEqual(await keysOf(system, 'place-retired/'), [])
+      await world.sleep(1_100)
+      await assert.rejects(system.schedules.get(capability).pause(), { code: 'object-unknown' })
     }
   })
 
@@ -399,7 +387,6 @@ describe('a schedule', () => {
       await schedule.remove()
       await skipDays(6.9)
       await declare('@yearly')
-      await held.describe()
     }
     await schedule.remove()
     await skipDays(7)
@@ -410,23 +397,21 @@ describe('a schedule', () => {
     await assert.rejects(held.describe(), { code: 'object-unknown' })
   })
 
-  play('keeps its name and capability, however a removal and a declaration overlap', async (stage) => {
+  play('keeps its name, however a removal and a declaration overlap', async (stage) => {
     const { world, system, declare } = stage
     await declare('@daily')
-    const held = system.schedules.get((await system.directory.lookup(path)).capability)
     for (let delayMs = 0; delayMs < 40; delayMs++) {
       const removals = workers.map((member) => world.on(member, (other) => other.schedules.get(path).remove()))
       await Promise.all([...removals, world.sleep(delayMs).then(() => declare('@daily'))])
       await world.sleep(1_100)
       await declare('@daily')
-      await Promise.all([held.describe(), system.schedules.get(path).describe()])
+      await system.schedules.get(path).describe()
     }
   })
 
   play('is declared although it is removed while its name is looked up', async ({ world, system, declare }) => {
     const { engine } = system.internals.member
     await declare('@daily')
-    const held = system.schedules.get((await system.directory.lookup(path)).capability)
     await world.sleep(1_100)
     const get = engine.get.bind(engine)
     const reads = mock.method(engine, 'get', async (...given: Parameters<typeof get>) => {
@@ -438,7 +423,7 @@ describe('a schedule', () => {
     })
     await declare('@hourly')
     assert.ok(reads.mock.calls.some((call) => call.arguments[0].startsWith('place/')))
-    assert.equal((await held.describe()).pattern, '@hourly')
+    assert.equal((await system.schedules.get(path).describe()).pattern, '@hourly')
   })
 
   play('does not get its name back from a call that overlaps its removal', async ({ world, system, declare }) => {

@@ -46,7 +46,6 @@ export {
   asFoundIn,
   commonMasks,
   copyLimitIn,
-  grantedBy,
   masksIn,
   mayNotCreate,
   needColumn,
@@ -77,7 +76,7 @@ export type { DirectoryClient, DirectoryConnection }
 export { NameLease, type Recall, recallListings } from './name-leases.ts'
 export { escapedLengthMax } from './row-names.ts'
 export { isOfReplacedKey, readRoot, rootKey, rootWrite, withCurrentRoot } from './root.ts'
-export { readRetiredName, retiredKeyOf, type RetiredName, type StoredRetiredName } from './retired-names.ts'
+export { retiredKeyOf, type RetiredName } from './retired-names.ts'
 export { lookUpStored } from './stored-lookup.ts'
 export { namesIn } from './paths.ts'
 export { type DirectoryChange, type Found, type Masks, namesToRow }
@@ -208,13 +207,6 @@ export class Directory {
   async removeRetired(path: string, expected?: number): Promise<boolean> {
     const stored = await this.#retiredAt(path, expected)
     return stored !== undefined && (await markRemoved(this.#connection.member, stored))
-  }
-
-  /** @internal Like `removeRetired`, and its resource can then no longer be revived. */
-  async destroyRetired(path: string): Promise<boolean> {
-    const stored = await this.#retiredAt(path, undefined)
-    if (stored !== undefined) await this.#connection.member.engine.delete(stored.entry.key)
-    return stored !== undefined
   }
 
   async #retiredAt(path: string, expected: number | undefined): Promise<StoredRetiredName | undefined> {

@@ -11,18 +11,13 @@ import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry } from '../../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
-import type { Masks } from './change-types.ts'
 
 /** Stored: fields may be added, never renamed. */
 export interface RetiredName {
-  /** The number and the row of the resource. */
+  /** The number of the resource. */
   readonly object: number
-  readonly id: string
-  readonly kind: string
-  readonly path: string
-  /** Those of the directory's row. */
+  /** That of the directory's row. */
   readonly version: number
-  readonly masks: Masks | undefined
   /** By the wall clock. */
   readonly untilMs: number
   /** A program has removed the name since, which succeeds only once. */

@@ -19,7 +19,7 @@ import { refusalAfter } from '../../../kernel/member-ending.ts'
 import { watchAfter } from '../../../kernel/follow-prefix.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { settlesWithin } from '../../../kernel/sleep.ts'
-import { CardumenError, isCardumenError, restated, withLastError } from '../../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith, restated, withLastError } from '../../../base/cardumen-error.ts'
 import { checkWait } from '../../../base/option-checks.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
 import type { Change } from '../../../platform/engine.ts'
@@ -35,7 +35,7 @@ import {
   namesToRow,
 } from '../directory/client.ts'
 import { directoryIdentity, pathsPerLookupMax } from '../directory/interface.ts'
-import { Creations } from './creation.ts'
+import { Creations, kindWithStateAt } from './creation.ts'
 import {
   checkTarget,
   type Describers,
@@ -44,7 +44,7 @@ import {
   resourcesIdentity,
   type Removers,
 } from './interface.ts'
-import { retire, reviveAt, reviveObject } from './retirement.ts'
+import { retire } from './retirement.ts'
 import { mayBeResource, readResource, resourcePrefix } from './rows.ts'
 import { serveResources } from './server.ts'
 
@@ -109,7 +109,7 @@ export class Resources {
   )
   readonly #issuer = new Lazy(() => this.#member.issuer(resourcesIdentity))
   readonly #directoryIssuer = new Lazy(() => this.#member.issuer(directoryIdentity))
-  #creations: Creations | undefined
+  readonly #creations = new Lazy(async () => new Creations(this.#member, await this.#issuer.get(), this.#root()))
   #serving: Promise<void> | undefined
 
   constructor(member: Member, root: () => Directory, removers: Removers = {}, describers: Describers = {}) {
@@ -180,18 +180,19 @@ export class Resources {
     await retire(this.#member, this.#root(), resource)
   }
 
-  /** Revives the resource if it is retired, and the capability allows this use. */
-  async revive(capability: Capability, use: ResourceUse): Promise<void> {
-    if (!(await this.isResource(capability))) return
-    const issuer = await this.#issuer.get()
-    const grant = await issuer.verify(capability)
-    if (allows(grant, use)) await reviveObject(this.#member, issuer, this.#root(), grant.object)
-  }
-
-  /** Like `open`, but not from memory: another member may just have retired the resource. */
-  async reopen(path: string, kind: ResourceKind, right: ResourceRight, signal: Signal): Promise<void> {
+  /**
+   * Gives a name, with new capabilities, to the state that a removed name has left at this path. No use of a path does that
+   * by itself. Resolves to false if the name exists, or there is no such state.
+   * @throws CardumenError `name-clash` if the resource has moved, `right-missing`, and what the directory throws.
+   */
+  async restore(path: string, givenKind?: ResourceKind): Promise<boolean> {
     this.#known.delete(path)
-    await this.open(path, kind, right, { signal })
+    const root = this.#root()
+    if ((await root.lookup(path).catch(recoverWith(undefined, 'name-unknown'))) !== undefined) return false
+    const kind = givenKind ?? (await kindWithStateAt(this.#member, root.capability, path))
+    if (kind === undefined) return false
+    await (await this.#creations.get()).create(namesToRow(path), kind, true)
+    return true
   }
 
   /** Finds a resource without creating it. @throws CardumenError `name-unknown`, `wrong-kind`, `right-missing`. */
@@ -299,13 +300,8 @@ export class Resources {
         if (!mayBeRetired || (await lookUp())?.version === found.version) throw error
         return await this.#findOrCreate(path, names, kind)
       }
-    const root = this.#root()
-    const issuer = await this.#issuer.get()
-    this.#creations ??= new Creations(this.#member, issuer, root)
-    if (kind === 'schedule' && (await reviveAt(this.#member, issuer, root, path, kind)))
-      return await this.#findOrCreate(path, names, kind)
-    const resource = await this.#creations.create(names, kind)
-    if (resource === undefined) return await this.#verify(path, (await root.lookup(path)).capability, kind)
+    const resource = await (await this.#creations.get()).create(names, kind)
+    if (resource === undefined) return await this.#verify(path, (await this.#root().lookup(path)).capability, kind)
     const { object, rights: held } = resource
     const grant = { object, rights: held, expiresAtMs: Infinity, holder: undefined, operations: undefined }
     return { resource, grant, isNew: true }

@@ -3,8 +3,10 @@
  *
  * A lock may be held while its name is removed, and the next use creates it again. Both must then be the same lock. So
  * the id of a resource is a hash of its name and its directory's id, which is derived in the same way. Directories keep
- * their first id, because processes with different roots reach them by different paths. `moved.ts` refuses an id
- * whose resource is now elsewhere.
+ * their first id, because processes with different roots reach them by different paths.
+ *
+ * The next user of a path may be another customer, and must get nothing of the last one. So an id is refused if its
+ * resource is now elsewhere (`moved.ts`), or has left state behind. Otherwise the earlier capabilities of that id end.
  */
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
@@ -15,7 +17,7 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
-import type { Engine, Entry, Operation } from '../../../platform/engine.ts'
+import { type Engine, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { Batches } from '../../../store/batches.ts'
 import {
   asFoundIn,
@@ -31,7 +33,16 @@ import {
 } from '../directory/client.ts'
 import { changesPerInstallMax } from '../directory/interface.ts'
 import type { Resource, ResourceKind } from './interface.ts'
-import { idsWithState, movedAmong, type Reuse, wouldShare } from './moved.ts'
+import {
+  idsWithState,
+  isLeftBehind,
+  kindsWithState,
+  type Predecessors,
+  predecessorsOf,
+  type Reuse,
+  wouldInherit,
+  wouldShare,
+} from './moved.ts'
 import {
   type Addition,
   addResources,
@@ -57,9 +68,14 @@ interface Wanted {
   readonly path: string
   readonly kind: ResourceKind
   readonly way: readonly string[]
+  /** The new name is meant to lead to the state that a removed one has left. */
+  readonly isRestored: boolean
 }
 
-type Added = readonly (ResourceRow & Addition & { readonly name: string; readonly wasUsed: boolean })[]
+type Added = readonly (Omit<Wanted, 'way'> & ResourceRow & Addition & { readonly hasState: boolean })[]
+
+/** What a creation must do about the earlier uses of its id: fail, or make these writes once it has its name. */
+type Succession = CardumenError | readonly Operation[]
 
 interface Folder {
   readonly directory: Directory
@@ -83,13 +99,16 @@ export class Creations {
   readonly #batches = new Batches<Wanted, Resource | undefined>(creationsAtOnceMax, (first, gather) =>
     this.#createAll(first, gather()),
   )
-  /** A search reads all names, so the creations in all directories share one. Each gets its own ids that have moved. */
-  readonly #searches = new Batches<readonly Reuse[], ReadonlySet<string>>(searchesAtOnceMax, async (_, gather) => {
-    const roots = [await readRoot(this.#member), this.#root.capability]
-    const batch = gather()
-    const moved = await movedAmong(this.#member.engine, roots, batch.flat())
-    return batch.map((reuses) => new Set(reuses.filter((reuse) => moved.has(reuse)).map(({ id }) => id)))
-  })
+  /** A search reads all names, so the creations in all directories share one. */
+  readonly #searches = new Batches<readonly Reuse[], ReadonlyMap<Reuse, Predecessors>>(
+    searchesAtOnceMax,
+    async (_, gather) => {
+      const roots = [await readRoot(this.#member), this.#root.capability]
+      const batch = gather()
+      const found = await predecessorsOf(this.#member.engine, roots, batch.flat())
+      return batch.map(() => found)
+    },
+  )
 
   constructor(member: Member, issuer: Issuer, root: Directory) {
     this.#member = member
@@ -101,9 +120,15 @@ export class Creations {
    * Returns the resource as a look-up would give it, or undefined if another process was first.
    * @throws CardumenError `right-missing`, `name-clash`, and what the directory throws.
    */
-  create(names: readonly string[], kind: ResourceKind): Promise<Resource | undefined> {
+  create(names: readonly string[], kind: ResourceKind, isRestored = false): Promise<Resource | undefined> {
     const way = names.slice(0, -1)
-    return this.#batches.add(way.join('/'), { name: names.at(-1) ?? '', path: `/${names.join('/')}`, kind, way })
+    return this.#batches.add(way.join('/'), {
+      name: names.at(-1) ?? '',
+      path: `/${names.join('/')}`,
+      kind,
+      way,
+      isRestored,
+    })
   }
 
   async #createAll(first: Wanted, batch: readonly Wanted[]): Promise<Promise<Resource | undefined>[]> {
@@ -153,36 +178,48 @@ export class Creations {
 
   async #add(folder: Folder, batch: readonly Wanted[]): Promise<Added> {
     const { engine, crypto, random } = this.#member
-    const rows = batch.map(({ name, path, kind }) => ({
+    const rows = batch.map(({ name, path, kind, isRestored }) => ({
       name,
       path,
       kind,
+      isRestored,
       id: idOf(crypto, `${folder.id}/${name}/${kind}`),
     }))
     const [added, withState] = await Promise.all([
       addResources(engine, random, folder.object, rows),
       idsWithState(engine, rows),
     ])
-    return added.map((row) => ({ ...row, wasUsed: row.earlier !== undefined || withState.has(row.id) }))
+    return added.map((row) => ({ ...row, hasState: withState.has(row.id) }))
   }
 
-  /** Returns the ids that belong to resources elsewhere, after removing what was stored for them here. */
-  async #withdrawMoved(folder: Folder, added: Added): Promise<ReadonlySet<string>> {
-    const { engine } = this.#member
+  /** By the number of each new resource whose id was used before. Removes what was stored for those that are refused. */
+  async #successionsOf(folder: Folder, added: Added): Promise<ReadonlyMap<number, Succession>> {
+    const successions = new Map<number, Succession>()
     const reuses = added
-      .filter(({ wasUsed }) => wasUsed)
+      .filter(({ earlier, hasState }) => earlier !== undefined || hasState)
       .map((row) => ({ ...row, directory: folder.object, origin: originIn(row.earlier) }))
-    if (reuses.length === 0) return new Set()
-    const moved = await this.#searches.add('', reuses)
-    const writes = reuses.flatMap(({ id, object, earlier, origin }): Operation[] => {
-      if (!moved.has(id)) return earlier === undefined || origin === folder.object ? [] : [putOrigin(id, folder.object)]
-      const keys = earlier === undefined ? [resourceKeyOf(object), originKeyOf(id)] : [resourceKeyOf(object)]
-      return keys.map((key) => ({ kind: 'delete', key }))
+    if (reuses.length === 0) return successions
+    const predecessors = await this.#searches.add('', reuses)
+    const writes = reuses.flatMap((reuse): Operation[] => {
+      const { id, kind, object, earlier, origin, hasState, isRestored } = reuse
+      const found = predecessors.get(reuse)
+      if (found === undefined) return []
+      if (found.hasMoved || (hasState && !isRestored && isLeftBehind(kind, origin))) {
+        successions.set(object, found.hasMoved ? wouldShare(reuse) : wouldInherit(reuse))
+        const keys = earlier === undefined ? [resourceKeyOf(object), originKeyOf(id)] : [resourceKeyOf(object)]
+        return keys.map((key) => ({ kind: 'delete', key }))
+      }
+      // Some of these resources may be those of members that are creating the same name, so only the winner deletes them.
+      const endings = found.objects.map((other): Operation => ({ kind: 'delete', key: resourceKeyOf(other) }))
+      const moves = earlier === undefined || origin === folder.object ? [] : [putOrigin(id, folder.object)]
+      // Until a queue of thin clients has its name, a directory in its origin would mean that the name was removed.
+      successions.set(object, origin === undefined ? [...endings, ...moves] : endings)
+      return origin === undefined ? [] : moves
     })
     // Two spellings of one path have the same origin row.
     if (writes.length > 0)
-      await engine.transact({ then: [...new Map(writes.map((each) => [each.key, each])).values()] })
-    return moved
+      await this.#member.engine.transact({ then: [...new Map(writes.map((each) => [each.key, each])).values()] })
+    return successions
   }
 
   async #discard(early: readonly Promise<Added | undefined>[]): Promise<void> {
@@ -196,10 +233,18 @@ export class Creations {
     early: Promise<Added | undefined> | undefined,
   ): Promise<Promise<Resource | undefined>[]> {
     const added = (await early) ?? (await this.#add(folder, batch))
-    const moved = await this.#withdrawMoved(folder, added)
-    const free = added.filter(({ id }) => !moved.has(id))
+    const successions = await this.#successionsOf(folder, added)
+    const free = added.filter(({ object }) => !isCardumenError(successions.get(object)))
     const named = free.length === 0 ? [] : this.#name(folder, free)
-    return added.map((row) => named[free.indexOf(row)] ?? Promise.reject(wouldShare(row)))
+    return added.map(async (row) => {
+      const succession = successions.get(row.object) ?? []
+      if (isCardumenError(succession)) throw succession
+      const resource = await named[free.indexOf(row)]
+      if (resource !== undefined)
+        for (const then of chunksOf(succession, operationsPerTransactionMax))
+          await this.#member.engine.transact({ then })
+      return resource
+    })
   }
 
   #name({ directory }: Folder, added: Added): Promise<Resource | undefined>[] {
@@ -238,6 +283,37 @@ export async function resourceAt(
   path: string,
   kind: ResourceKind,
 ): Promise<Pick<Resource, 'id' | 'path'>> {
+  const { found, seed, directory } = await walkTo({ engine, crypto }, root, path)
+  if (found === undefined) {
+    const future = { id: idOf(crypto, `${seed}/${kind}`), kind, path }
+    await checkIsFree(engine, root, directory, { ...future, name: namesToRow(path).at(-1) ?? '' })
+    return future
+  }
+  const row = mayBeResource(found) ? await readResource(engine, Capability.partsOf(found).object) : undefined
+  if (row?.kind === kind) return row
+  throw new CardumenError('wrong-kind', `${path} is not a ${kind}.`, {
+    hint: 'Each kind needs a path of its own; "cardumen ls -l" shows what each one is.',
+  })
+}
+
+/** The kind of a resource that was created under this path, and still has state. */
+export async function kindWithStateAt(
+  { engine, crypto }: Pick<Member, 'engine' | 'crypto'>,
+  root: Capability,
+  path: string,
+): Promise<ResourceKind | undefined> {
+  const { seed } = await walkTo({ engine, crypto }, root, path)
+  const rows = kindsWithState.map((kind) => ({ id: idOf(crypto, `${seed}/${kind}`), kind, path }))
+  const ids = await idsWithState(engine, rows)
+  return rows.find(({ id }) => ids.has(id))?.kind
+}
+
+/** Reads what the path leads to, the text that its ids are derived from, and the number of its directory. */
+async function walkTo(
+  { engine, crypto }: Pick<Member, 'engine' | 'crypto'>,
+  root: Capability,
+  path: string,
+): Promise<{ found: Capability | undefined; seed: string; directory: number | undefined }> {
   const names = namesToRow(path)
   let found: Capability | undefined = root
   let seed = folderKeyOf(root)
@@ -254,20 +330,11 @@ export async function resourceAt(
     }
     seed = `${id}/${name}`
   }
-  if (found === undefined) {
-    const future = { id: idOf(crypto, `${seed}/${kind}`), kind, path }
-    await checkNotMoved(engine, root, directory, { ...future, name: names.at(-1) ?? '' })
-    return future
-  }
-  const row = mayBeResource(found) ? await readResource(engine, Capability.partsOf(found).object) : undefined
-  if (row?.kind === kind) return row
-  throw new CardumenError('wrong-kind', `${path} is not a ${kind}.`, {
-    hint: 'Each kind needs a path of its own; "cardumen ls -l" shows what each one is.',
-  })
+  return { found, seed, directory }
 }
 
 /** A queue of thin clients may never get a name. Its origin row then says so, which spares later calls the search. */
-async function checkNotMoved(
+async function checkIsFree(
   engine: Engine,
   root: Capability,
   directory: number | undefined,
@@ -276,8 +343,14 @@ async function checkNotMoved(
   const key = originKeyOf(row.id)
   const entry = await engine.get(key)
   const origin = originIn(entry)
-  const wasUsed = entry === undefined ? (await idsWithState(engine, [row])).size > 0 : origin !== undefined
-  if (wasUsed && (await movedAmong(engine, [root], [{ ...row, directory, origin }])).size > 0) throw wouldShare(row)
+  if (entry !== undefined && origin === undefined) return
+  const hasState = (await idsWithState(engine, [row])).size > 0
+  if (hasState || origin !== undefined) {
+    const reuse = { ...row, directory, origin }
+    const found = (await predecessorsOf(engine, [root], [reuse])).get(reuse)
+    if (found?.hasMoved === true) throw wouldShare(row)
+    if (found !== undefined && hasState && isLeftBehind(row.kind, origin)) throw wouldInherit(row)
+  }
   if (entry === undefined)
     await engine.transact({ conditions: [{ kind: 'absent', key }], then: [putOrigin(row.id, null)] })
 }

@@ -41,7 +41,7 @@ export interface Resource {
   readonly rights: number
   /** The object number of the capability. */
   readonly object: number
-  /** Only for the use that has created it. What an earlier resource has stored under the same id may still be there. */
+  /** Only for the use that has created it. A restored resource has stored state all the same. */
   readonly isNew?: true
 }
 

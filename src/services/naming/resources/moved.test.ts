@@ -1,4 +1,4 @@
-/** No new resource shares the state of one that has moved. */
+/** No new resource shares the state of one that has moved, or whose name was removed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
@@ -9,9 +9,11 @@ import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import { defineService } from '../../../kernel/service.ts'
 import { playOnHosts } from '../../../simulator/members/fixtures/on-hosts.ts'
 import { defineTopic } from '../../coordination/topics/interface.ts'
+import { defineWork } from '../../durable/work/interface.ts'
 import type { System } from '../../system.ts'
 import { Resources } from './client.ts'
 import { resourceAt } from './creation.ts'
+import { kindsWithState } from './moved.ts'
 import { originKeyOf } from './rows.ts'
 
 const state = z.object({ count: z.number().default(0) })
@@ -35,6 +37,20 @@ async function dropOrigins({ internals: { member } }: System): Promise<void> {
   for (const { key } of await entriesBelow(member.engine, originKeyOf(''))) await member.engine.delete(key)
 }
 
+/** Each stores something at the path `/FOLDER/x`, by the name of that folder. */
+function usesOf(system: System): Record<string, (path: string) => Promise<unknown>> {
+  return {
+    object: (path) => system.open(Counter, path).add(),
+    queue: (path) => system.queue(path).pause(),
+    topics: () => system.publish(defineTopic('x', z.number()), 1),
+    space: (path) => system.tuples(path, state).out({}),
+    event: (path) => system.event(path).set(),
+    group: (path) => system.group(path).join(),
+    segment: (path) => system.segments.create(path, { sizeBytes: 4_096 }),
+    schedule: (path) => system.schedule(path, '@yearly', system.open(defineWork<{ tick(): void }>('ticks')).tick),
+  }
+}
+
 interface Folder {
   readonly firstName: string
   readonly names: Map<string, Account>
@@ -42,13 +58,12 @@ interface Folder {
 
 interface Account {
   count: number
-  origin: Folder
 }
 
 /** Accounts in one level of folders. */
 class Model {
   readonly folders = new Map<string, Folder>()
-  readonly #byFirstPath = new Map<string, Account>()
+  readonly #firstPaths = new Set<string>()
 
   /** Undefined if the call must be refused. */
   add(folderName: string, name: string): number | undefined {
@@ -59,12 +74,9 @@ class Model {
     const present = folder.names.get(name)
     if (present !== undefined) return ++present.count
     const firstPath = `${folder.firstName}/${name}`
-    const account = this.#byFirstPath.get(firstPath) ?? { count: 0, origin: folder }
-    for (const other of this.folders.values())
-      if ([...other.names.values()].includes(account) || (other !== folder && other === account.origin))
-        return undefined
-    account.origin = folder
-    this.#byFirstPath.set(firstPath, account)
+    if (this.#firstPaths.has(firstPath)) return undefined
+    this.#firstPaths.add(firstPath)
+    const account = { count: 0 }
     folder.names.set(name, account)
     return ++account.count
   }
@@ -114,15 +126,7 @@ describe('the former path of a moved resource', () => {
   it('is refused for each kind with state, also if it has older rows', () =>
     play(async (system) => {
       const { directory, internals } = system
-      const uses: Record<string, (path: string) => Promise<unknown>> = {
-        object: (path) => system.open(Counter, path).add(),
-        queue: (path) => system.queue(path).pause(),
-        topics: () => system.publish(defineTopic('x', z.number()), 1),
-        space: (path) => system.tuples(path, state).out({}),
-        event: (path) => system.event(path).set(),
-        group: (path) => system.group(path).join(),
-        segment: (path) => system.segments.create(path, { sizeBytes: 4_096 }),
-      }
+      const uses = usesOf(system)
       for (const [folder, use] of Object.entries(uses)) {
         const path = `/${folder}/x`
         await use(path)
@@ -168,6 +172,9 @@ describe('the former path of a moved resource', () => {
       assert.equal(await idOf('/b/x'), id)
       await system.directory.remove('/b')
       assert.equal(await idOf('/a/x'), id)
+      await system.queue('/c/x').pause()
+      await system.directory.remove('/c/x')
+      await assert.rejects(idOf('/c/x'), clash)
     }))
 
   it('fails alone among other creations, and can be used again after a move to it or a destruction', () =>
@@ -182,7 +189,7 @@ describe('the former path of a moved resource', () => {
       assert.equal(await add('v'), 1)
     }))
 
-  it('is told from the removed paths of many directories by a shared search', (test) =>
+  it('and the removed paths of many directories share a search', (test) =>
     play(async (system) => {
       const paths = Array.from({ length: 12 }, (_, at) => `/${at}/x`)
       const add = (path: string) => system.open(Counter, path).add().catch(recoverWith(0, 'name-clash'))
@@ -192,7 +199,7 @@ describe('the former path of a moved resource', () => {
       const { mock } = test.mock.method(system.internals.member.engine, 'list')
       assert.deepEqual(
         await Promise.all(paths.map(add)),
-        paths.map((_, at) => (at % 2 === 0 ? 0 : 2)),
+        paths.map(() => 0),
       )
       const searches = mock.calls.filter((call) => call.arguments[0] === 'place/').length
       assert.ok(searches >= 1 && searches <= 3, `${searches} searches`)
@@ -205,5 +212,40 @@ describe('the former path of a moved resource', () => {
       await system.open(Counter, '/a/second').add()
       const adds = ['/a/x', '/b/x'].map((path) => system.open(Counter, path).add().catch(recoverWith(0, 'name-clash')))
       assert.deepEqual(new Set(await Promise.all(adds)), new Set([0, 1]))
+    }))
+})
+
+describe('the path of a removed name', () => {
+  it('is refused for each kind with state, until that is restored or destroyed', () =>
+    play(async (system) => {
+      const { directory, internals } = system
+      for (const [folder, use] of Object.entries(usesOf(system))) {
+        const path = `/${folder}/x`
+        await use(path)
+        for (const removed of [path, `/${folder}`]) {
+          await directory.remove(removed)
+          await assert.rejects(use(path), { ...clash, hint: /rm --destroy/ }, folder)
+          assert.ok(await internals.resources.restore(path), folder)
+        }
+        await system.standard(path).destroy()
+        await directory.remove(path)
+        assert.equal(await internals.resources.restore(path), false, folder)
+        await use(path)
+      }
+      assert.equal(await system.open(Counter, '/object/x').add(), 2)
+      const resources = await entriesBelow(internals.member.engine, 'place/')
+      assert.equal(resources.length, Object.keys(usesOf(system)).length)
+    }))
+
+  it('without state is free, and no earlier capability reaches its next owner', () =>
+    play(async (system) => {
+      for (const kind of kindsWithState) {
+        const { capability } = await restarted(system).open('/x', kind, 'modify')
+        await system.directory.remove('/x')
+        await Promise.all([1, 2, 3].map(() => restarted(system).open('/x', kind, 'modify')))
+        await assert.rejects(restarted(system).open(capability, kind, 'modify'), { code: 'object-unknown' })
+        await restarted(system).open('/x', kind, 'modify')
+        await system.directory.remove('/x')
+      }
     }))
 })

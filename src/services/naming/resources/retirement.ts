@@ -1,38 +1,26 @@
 /**
- * Retires a resource that has no state left: its name goes, and its capabilities fail. For seven days it can be revived
- * with the same object number, so that those capabilities work again. Revoked ones stay revoked.
+ * Retires a resource that has no state left: its name goes, and its capabilities fail for good. For seven days, a program
+ * that also removes the name gets no error.
  *
  *     place-retired/name/…              see `../directory/retired-names.ts`
  *     place-retired/object/<object>     the key of that row
  *     place-retired/due/TIME/<object>   the index by the end of the seven days
  *
- * These rows are written before the name is removed, and deleted after it is entered again, so no crash loses them.
- * A revival first writes the resource's row, which makes a retirement that is still on its way leave that row alone.
+ * These rows are written before the name is removed, so no crash loses them.
  */
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
-import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
 import { hasRights, rights } from '../../../kernel/capabilities/rights.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
 import { DueIndex, parseTimedKey, timedKey } from '../../../store/due-index.ts'
 import { decodeRow, encodeRow } from '../../../store/row-formats.ts'
-import {
-  type Directory,
-  grantedBy,
-  type Masks,
-  masksIn,
-  namesToRow,
-  readRetiredName,
-  retiredKeyOf,
-  type RetiredName,
-  type StoredRetiredName,
-} from '../directory/client.ts'
-import type { Resource, ResourceKind } from './interface.ts'
-import { originKeyOf, putOrigin, putResource, resourceKeyOf } from './rows.ts'
+import { type Directory, namesToRow, retiredKeyOf, type RetiredName } from '../directory/client.ts'
+import type { Resource } from './interface.ts'
+import { originKeyOf, resourceKeyOf } from './rows.ts'
 
 const retiredMs = 7 * 86_400_000
 const duePrefix = 'place-retired/due/'
@@ -46,25 +34,14 @@ interface Location {
 
 /** The name and the resource stay if this process may not remove the name, or if it now leads elsewhere. */
 export async function retire({ engine, clock }: Member, root: Directory, resource: Resource): Promise<void> {
-  const { object, id, kind, path } = resource
+  const { object, id, path } = resource
   const [entry, location] = await Promise.all([engine.get(resourceKeyOf(object)), locationOf(root, path)])
   if (entry === undefined || location === undefined || !mayModify(location)) return
   const { folder, name, key } = location
-  const [found, masks] = await Promise.all([
-    folder.lookup(name).catch(unlessOutOfReach),
-    folder.getMasks(name).catch(unlessOutOfReach),
-  ])
+  const found = await folder.lookup(name).catch(unlessOutOfReach)
   if (found === undefined || Capability.partsOf(found.capability).object !== object) return
   const { version } = found
-  const retired: RetiredName = {
-    object,
-    id,
-    kind,
-    path,
-    version,
-    masks,
-    untilMs: Math.ceil(clock.wallMs()) + retiredMs,
-  }
+  const retired: RetiredName = { object, version, untilMs: Math.ceil(clock.wallMs()) + retiredMs }
   const puts: Operation[] = [
     { kind: 'put', key, value: encodeRow(retired) },
     { kind: 'put', key: objectKeyOf(object), value: encodeRow({ key }) },
@@ -81,57 +58,6 @@ export async function retire({ engine, clock }: Member, root: Directory, resourc
   })
 }
 
-/** Gives a retired resource its name back. Resolves to whether the path has a name now. */
-export async function reviveAt(
-  member: Member,
-  issuer: Issuer,
-  root: Directory,
-  path: string,
-  kind: ResourceKind,
-): Promise<boolean> {
-  const location = await locationOf(root, path)
-  const stored = location && mayModify(location) ? await readRetiredName(member, location.key) : undefined
-  if (location === undefined || stored?.retired.kind !== kind) return false
-  return (await revive(member, issuer, stored, location)) || (await reviveAt(member, issuer, root, path, kind))
-}
-
-/** For the holder of a capability. The name returns only if this process may enter it. */
-export async function reviveObject(member: Member, issuer: Issuer, root: Directory, object: number): Promise<void> {
-  for (;;) {
-    const key = nameKeyIn(await member.engine.get(objectKeyOf(object)))
-    const stored = key === undefined ? undefined : await readRetiredName(member, key)
-    if (stored?.retired.object !== object) return
-    const location = await locationOf(root, stored.retired.path)
-    const isNamed = location !== undefined && location.key === key && mayModify(location) && !stored.retired.isRemoved
-    if (await revive(member, issuer, stored, isNamed ? location : undefined)) return
-  }
-}
-
-/** False if the retired name has changed since it was read. */
-async function revive(
-  { engine }: Member,
-  issuer: Issuer,
-  { entry, retired }: StoredRetiredName,
-  location: Location | undefined,
-): Promise<boolean> {
-  const { object, id, path, masks } = retired
-  const conditions = [asRead(entry.key, entry)]
-  const then = [putResource(object, { id, kind: retired.kind as ResourceKind, path })]
-  if (location !== undefined) then.push(putOrigin(id, Capability.partsOf(location.folder.capability).object))
-  if (!(await engine.transact({ conditions, then })).succeeded) return false
-  if (location !== undefined) await enterAgain(location, await issuer.mint(object), masks)
-  await engine.transact({ conditions, then: deletionsOf([entry.key, objectKeyOf(object), dueKeyOf(retired)]) })
-  return true
-}
-
-async function enterAgain({ folder, name }: Location, capability: Capability, masks: Masks | undefined): Promise<void> {
-  // Anyone who may add a name here may declare this one, even if the earlier masks left them out.
-  const keepsMasks = masks !== undefined && hasRights(grantedBy(masks, folder.capability.rights), rights.modify)
-  await folder
-    .enter(name, capability, keepsMasks ? { masks } : masksIn(folder.capability))
-    .catch(recoverWith(undefined, 'name-exists'))
-}
-
 /** Deletes the rows whose seven days are over, until the signal aborts. Two members may do this at once. */
 export function forgetRetired(member: Member, signal: Signal): void {
   const { engine } = member
@@ -142,7 +68,7 @@ export function forgetRetired(member: Member, signal: Signal): void {
     const key = nameKeyIn(pointer)
     const entry = key === undefined ? undefined : await engine.get(key)
     const retired = entry && attempt(() => decodeRow(entry) as RetiredName)
-    // The name may have been retired again since, with this object or, in older rows, with another.
+    // The name may have been retired again since, with another object or, in older rows, with this one.
     const isOfOther = retired !== undefined && retired.object !== Number(object)
     const isRenewed = !isOfOther && (retired?.untilMs ?? 0) > atMs
     const keys = isRenewed ? [] : [objectKey, ...(entry === undefined || isOfOther ? [] : [entry.key])]
