@@ -148,12 +148,23 @@ export interface AttemptEnd {
   readonly isInDoubt?: true
 }
 
+/** A message that the schema of a `receive` has refused. */
+export interface RefusedMessage {
+  /** Its id in the inbox. */
+  readonly arrival: string
+  readonly reason: string
+  /** The id of the token that it has answered. */
+  readonly token?: string
+}
+
 export type StepEntry = StepIdentity &
   StepLocation &
   EntryBase &
   (
     | /** A sleep or a receive waits, or the body of a `once` step is about to run. Other steps have no such entry. */
     { readonly kind: 'began'; readonly untilMs?: number; readonly cancels?: never }
+    /** A `receive` goes on waiting. With this entry the owner removes the message from the inbox, and opens its token again. */
+    | { readonly kind: 'began'; readonly untilMs?: never; readonly cancels?: never; readonly refuses: RefusedMessage }
     /** The step no longer needs its child, which the owner cancels with this entry. The child's outcome still arrives. */
     | { readonly kind: 'began'; readonly untilMs?: never; readonly cancels: string }
     /**
@@ -196,6 +207,10 @@ export type StepEntry = StepIdentity &
         readonly arrival?: string
         /** The value is a secret token with this id. With this entry the owner makes the token valid. */
         readonly token?: string
+        /** The value is the answer to the token with this id. With this entry the owner makes the token used. */
+        readonly spends?: string
+        /** The step has timed out while it waited for this token, which expires or has expired. */
+        readonly awaited?: { readonly token: string; readonly messageName: string; readonly expiresAtMs: number }
         /**
          * Set if the body succeeded after an abort, or if `value` lacks a part of the result. The function gets this
          * encoded error, and gets the result only after a retry.

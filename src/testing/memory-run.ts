@@ -111,6 +111,8 @@ export class MemoryRun {
   readonly inbox = new Map<string, Arrival>()
   /** The tokens that it has created, also before `step.continueAs`. */
   readonly tokens = new Set<unknown>()
+  /** The ids of those whose answers it has accepted. */
+  readonly spentTokens = new Set<string>()
   /** The emitted events that have not been dropped. */
   events: Extract<EventItem, { kind: 'event' }>[] = []
   progress: Uint8Array | undefined
@@ -550,6 +552,7 @@ export class MemoryRun {
       this.inbox.delete(arrivalOf(entry) ?? '')
       if (entry.kind === 'cancelled') for (const key of entry.children) this.#cancelCall(key)
       if (entry.kind === 'began' && entry.cancels !== undefined) this.#cancelCall(entry.cancels)
+      if (entry.kind === 'done' && entry.spends !== undefined) this.spentTokens.add(entry.spends)
       if (entry.kind === 'child') this.#startChild(entry)
       if (this.stopReason !== undefined) return false
       const isOutcome = entry.kind === 'done' || entry.kind === 'failed'

@@ -19,7 +19,7 @@ import { encodeAs } from '../store/engine-request.ts'
 import { type Family, MemoryRun, type Target } from './memory-run.ts'
 import { Mocks, type Replacement } from './mocks.ts'
 import { rehearseOtherPaths } from './other-paths.ts'
-import { parseToken, tokenRefusal } from '../services/durable/replay/token-text.ts'
+import { parseToken, spareAnswer, tokenRefusal } from '../services/durable/replay/token-text.ts'
 import { afterRealTime, TestTime } from './test-time.ts'
 import { type Work, workKey } from '../services/durable/work/interface.ts'
 
@@ -123,7 +123,6 @@ export class FamilyRun implements TestRun {
   readonly root: MemoryRun
   readonly #family: Family
   readonly #startedAtMs: number
-  readonly #completed = new Set<string>()
   #sent = 0
 
   constructor(target: unknown, args: readonly unknown[] = [], options: TestRunOptions, hooks: Partial<Family> = {}) {
@@ -240,12 +239,13 @@ export class FamilyRun implements TestRun {
 
   completeToken(text: string, value?: unknown): void {
     const token = parseToken(text)
-    if (token === undefined || this.#family.runs.get(token.runKey)?.tokens.has(text) !== true)
-      throw tokenRefusal('callback-unknown')
-    if (this.#completed.has(token.id)) throw tokenRefusal('callback-used')
+    const run = token && this.#family.runs.get(token.runKey)
+    if (token === undefined || run?.tokens.has(text) !== true) throw tokenRefusal('callback-unknown')
+    if (run.spentTokens.has(token.id)) throw tokenRefusal('callback-used')
     if (token.expiresAtMs <= this.#family.time.nowMs) throw tokenRefusal('callback-expired')
+    const isSpare = run.inbox.values().some((item) => item.kind === 'message' && item.name === token.messageName)
     this.send(token.messageName, value, { to: token.runKey })
-    this.#completed.add(token.id)
+    if (isSpare) throw spareAnswer()
   }
 
   async cancel(): Promise<void> {

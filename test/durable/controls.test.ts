@@ -13,6 +13,7 @@ import {
 } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { z } from 'zod'
+import { fc } from '../support/seeded-properties.ts'
 
 type Director = (world: World, system: System) => Promise<void>
 
@@ -89,14 +90,16 @@ describe('retry errors', () => {
 })
 
 describe('a token', () => {
+  let sent: string | undefined
+
   async function startApproval(world: World, system: System, expiresInMs?: number): Promise<[RunHandle, string]> {
-    let sent: string | undefined
+    sent = undefined
     const work = defineWork('work', {
       async approve() {
         const token = await step.createToken('link', { expiresInMs })
         await step('mail', () => void (sent = token))
         await step.sleep('nap', 5_000)
-        return await step.waitForToken('answer', token, z.unknown())
+        return await step.waitForToken('answer', token, z.number())
       },
     })
     await system.serve(work)
@@ -125,6 +128,83 @@ describe('a token', () => {
     const [run, token] = await startApproval(world, system, 10_000)
     await assert.rejects(run.result(), /was not completed in time/)
     await assert.rejects(system.runs.completeToken(token), { code: 'callback-expired' })
+    let message = ''
+    assert.equal(await run.retry({ onUnchanged: (unchanged) => (message = unchanged.message) }), false)
+    assert.match(message, /has expired\. Fork that run at "link"/)
+    sent = undefined
+    const fork = await run.fork('link')
+    await world.until(() => sent !== undefined, { withinMs: 4_000 })
+    await system.runs.completeToken(sent ?? '', 7)
+    assert.equal(await fork.result(), 7)
+  })
+
+  play('stays valid after a malformed answer, early or not', async (world, system) => {
+    const [run, token] = await startApproval(world, system)
+    await system.runs.completeToken(token, 'queued')
+    const spare = system.runs.completeToken(token, 'started', { timeoutMs: 1_000 })
+    await assert.rejects(spare, { code: 'callback-used', executed: 'unknown' })
+    await world.sleep(10_000)
+    const { state, problem = '', refusedMessages } = await run.describe()
+    assert.deepEqual([state, refusedMessages?.count], ['waiting', 2])
+    assert.match(problem, /malformed message.*The answer to "answer".*number/)
+    await system.runs.completeToken(token, 'almost')
+    await system.runs.completeToken(token, 7)
+    assert.equal(await run.result(), 7)
+    const ended = await run.describe()
+    assert.deepEqual([ended.problem, ended.refusedMessages?.count, ended.steps.length], [undefined, 3, 4])
+  })
+})
+
+it('malformed messages change neither what a run receives, nor which of its waits ends first', async () => {
+  const work = defineWork('work', {
+    async collect() {
+      const receive = () => step.receive('n', z.number(), { timeoutMs: 2_500 }).catch(() => 'late')
+      const first = await Promise.race([step.receive('n', z.number()), step.sleep('limit', 4_500)])
+      return [first, await receive()]
+    },
+  })
+  const script = fc.array(fc.oneof(fc.nat(9), fc.constantFrom('x', null)), { minLength: 6, maxLength: 6 })
+  const property = fc.property(
+    fc.array(script, { minLength: 6, maxLength: 6 }),
+    fc.boolean(),
+    async (scripts, isAway) => {
+      await simulate({ members: 1, seeds: 1, faults: [], shrink: false, program: () => undefined }, (world) =>
+        world.on('m1', async (system) => {
+          const served = await system.serve(work)
+          const pairs = scripts.flatMap((values) => [
+            values,
+            values.map((each) => (typeof each === 'number' ? each : undefined)),
+          ])
+          const runs = await Promise.all(pairs.map(() => system.open(work).collect.start()))
+          await system.sleep(1_000)
+          if (isAway) await served.close()
+          const sending = runs.map(async (run, at) => {
+            const sends = (pairs[at] ?? []).map(async (value, second) => {
+              await system.sleep(second * 1_000)
+              if (value !== undefined) await run.send('n', value).catch(() => undefined)
+            })
+            await Promise.all(sends)
+          })
+          await Promise.all(sending)
+          if (isAway) await system.serve(work)
+          const results = await Promise.all(runs.map((run) => run.result()))
+          for (const at of scripts.keys()) assert.deepEqual(results[2 * at], results[2 * at + 1])
+        }),
+      )
+    },
+  )
+  await fc.assert(property, {
+    numRuns: 3,
+    endOnFailure: true,
+    examples: [
+      [
+        [
+          ['x', 1, 'x', 2, 3, 4],
+          ['x', 'x', 'x', 'x', 'x', 5],
+        ],
+        true,
+      ],
+    ],
   })
 })
 

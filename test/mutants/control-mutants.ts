@@ -13,8 +13,8 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'controls-token-stays-open',
     breaks: 'A token takes a second answer.',
     file: 'src/services/durable/runs/wait/run-tokens.ts',
-    find: "{ kind: 'used', runId }",
-    replace: "{ kind: 'open', runId }",
+    find: "{ kind: 'used', runId,",
+    replace: "{ kind: 'open', runId,",
   },
   {
     name: 'controls-trigger-joins-begun-run',

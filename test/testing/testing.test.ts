@@ -287,6 +287,8 @@ it('a test completes a token once, also with a crash at every step', async () =>
   const { expected } = await checkCrashes(approve, [], {
     async during(run) {
       await run.skip()
+      run.completeToken(sent, 'in progress')
+      await run.skip()
       run.completeToken(sent, true)
       assert.throws(() => run.completeToken(sent, false), { code: 'callback-used' })
     },

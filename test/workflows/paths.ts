@@ -68,7 +68,7 @@ function keyOf({ program }: Trial): string {
   return keys[crc32(statements.map(({ kind }) => kind).join()) % count] ?? ''
 }
 
-/** The messages that the run is sent after its incidents. Each has its name as its value. */
+/** The messages that the run is sent after its incidents. Each has its name as its value, and follows a malformed one. */
 function messagesOf({ program }: Trial): string[] {
   const receivers = flat(program).filter(
     ({ kind, timeoutMs }) => kind === 'listen' || (kind === 'receive' && timeoutMs === undefined),
@@ -173,7 +173,8 @@ class Simulation implements Played {
     }
     if (this.#isPinned && ending.deployment !== undefined) await this.#cancel(world, run, ending)
     await world.sleep(closeCallMs)
-    for (const name of messagesOf(this.#trial)) await run.send(name, name).catch(unlessEnded)
+    for (const name of messagesOf(this.#trial))
+      for (const value of [0, name]) await run.send(name, value).catch(unlessEnded)
     await poll(world, async () => endedStates.includes((await run.describe()).state))
     const { state, problem } = await run.describe()
     this.ledger.expect(endedStates.includes(state), 'no run hangs', `${key} is ${state}, with the problem: ${problem}`)
@@ -259,7 +260,8 @@ async function playUnderTest(trial: Trial): Promise<Played> {
     await run.cancel()
   }
   await run.skip(closeCallMs)
-  for (const name of messagesOf(trial)) await Promise.try(() => run.send(name, name)).catch(unlessEnded)
+  for (const name of messagesOf(trial))
+    for (const value of [0, name]) await Promise.try(() => run.send(name, value)).catch(unlessEnded)
   Object.assign(ending, await outcomeOf(run))
   ending.isCancelled = isCardumenError(ending.error, 'cancelled')
   ending.state = ending.isCancelled ? 'cancelled' : 'error' in ending ? 'failed' : 'done'

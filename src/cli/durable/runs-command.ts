@@ -507,6 +507,8 @@ async function show(
     carried: valueText(run.carried),
     ...valueTexts(run),
   })
+  if (run.refusedMessages !== undefined)
+    facts.push(['refused', `${run.refusedMessages.count}, last: ${run.refusedMessages.lastReason}`])
   for (const { name, value } of run.messages) facts.push(['unread', `${name} ${valueText(value)}`])
   printFacts(facts)
   if (run.steps.length > 0) print(`\n${tableOf(stepColumns, run.steps)}`)

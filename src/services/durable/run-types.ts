@@ -148,6 +148,7 @@ export interface UnchangedRun {
     | 'cleaned-up'
     | 'child-cleaned-up'
     | 'ends-again'
+    | 'token-ended'
     | 'not-delayed'
     | 'not-pinned'
     | 'nothing-owed'
@@ -321,7 +322,8 @@ export interface Runs {
    */
   delete(runs: string | RunFilter, options?: RunDeletionOptions): Promise<RunDeletion>
   /**
-   * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet.
+   * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet. If the run's schema refuses
+   * the answer, the token stays valid.
    * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
    */
   completeToken(token: string, value?: unknown, options?: RunCallOptions): Promise<void>
@@ -506,6 +508,8 @@ export interface RunDescription extends RunSummary {
   readonly stepsCursor?: string
   /** The messages that it has not received, oldest first. */
   readonly messages: readonly { readonly name: string; readonly value: unknown; readonly sentAtMs: number }[]
+  /** Set if it has dropped messages, or answers to tokens, that did not match their schemas. */
+  readonly refusedMessages?: { readonly count: number; readonly lastReason: string }
   /** Whether a request to cancel is stored, and the run has not ended yet. */
   readonly isCancelling: boolean
 }

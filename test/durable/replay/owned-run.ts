@@ -51,7 +51,13 @@ export class OwnedRun {
   #commit(entries: readonly Entry[]): void {
     this.commitCount++
     this.journal.push(...entries)
-    this.inbox = this.inbox.filter(({ id }) => !entries.some((entry) => 'arrival' in entry && entry.arrival === id))
+    this.inbox = this.inbox.filter(
+      ({ id }) =>
+        !entries.some(
+          (entry) =>
+            ('arrival' in entry && entry.arrival === id) || ('refuses' in entry && entry.refuses.arrival === id),
+        ),
+    )
   }
 }
 

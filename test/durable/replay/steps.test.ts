@@ -145,12 +145,12 @@ describe('a run that waits', () => {
     assert.equal(callCount, 17)
   })
 
-  it('takes each message once, in order, and throws for one that its schema refuses', async () => {
-    const run = new VirtualRun(() => Promise.all([1, 2, 3].map(() => step.receive('vote', z.number()).catch(codeOf))))
+  it('takes each message once, in order, and drops one that its schema refuses', async () => {
+    const run = new VirtualRun(() => Promise.all([1, 2, 3].map(() => step.receive('vote', z.number()))))
     run.inbox = [message('a', 1), message('a', 1), message('b', 'two')]
     assert.equal((await run.finish())?.kind, 'suspended')
-    run.inbox.push(message('c', 3))
-    assert.deepEqual(resultOf(await run.finish()), [1, 'input-refused', 3])
+    run.inbox.push(message('c', 3), message('d', null), message('e', 4))
+    assert.deepEqual(resultOf(await run.finish()), [1, 3, 4])
     assert.deepEqual(run.inbox, [])
   })
 

@@ -48,6 +48,8 @@ const t = words(
       'cleaned-up': 'The run’s cleanup may have undone earlier steps: if it has not, force the retry',
       'child-cleaned-up': 'A child run has cleaned up: retry that first, or force the retry',
       'ends-again': 'The run failed or stopped again: fix its code, or start it again from an earlier step',
+      'token-ended':
+        'The token that the run waits for takes no answer: start the run again from the step that creates it',
       'not-delayed': 'The run is not waiting for a delay or for its next attempt',
       'not-pinned': 'The run is done, or has no pin',
       'nothing-owed': 'The run owes no such undo',
@@ -94,6 +96,7 @@ const t = words(
       'cleaned-up': 'La limpieza de la ejecución pudo deshacer pasos anteriores: si no fue así, fuerce el reintento',
       'child-cleaned-up': 'Una ejecución hija hizo limpieza: reinténtela primero, o fuerce el reintento',
       'ends-again': 'La ejecución volvió a fallar o a detenerse: corrija su código, o repítala desde un paso anterior',
+      'token-ended': 'El token que espera la ejecución ya no admite respuesta: repítala desde el paso que lo crea',
       'not-delayed': 'La ejecución no espera un retraso ni su siguiente intento',
       'not-pinned': 'La ejecución ha terminado, o no está fijada',
       'nothing-owed': 'La ejecución no tiene pendiente esa compensación',

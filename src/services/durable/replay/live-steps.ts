@@ -6,7 +6,7 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../../base/codec/codec.ts'
 import { checked } from '../../../base/schema-check.ts'
 import { type SignalSource, signalSource, type Signal } from '../../../base/signal.ts'
-import { attempt as tryTo } from '../../../base/thrown.ts'
+import { attempt as tryTo, messageOf } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
 import { identityOf, outcomeKeyOf } from '../journal/entries.ts'
@@ -110,6 +110,9 @@ export interface StepCancellation {
   readonly isOfRun?: true
 }
 
+/** Some libraries quote the refused value, which may be large. */
+const reasonCharactersMax = 500
+
 export type Message = Extract<Arrival, { kind: 'message' }>
 export type Outcome = Extract<StepEntry, { kind: 'done' | 'failed' }>
 
@@ -190,6 +193,8 @@ export interface LiveContext {
 }
 
 export class LiveSteps {
+  /** How many messages the schemas have refused in this execution. */
+  refusedCount = 0
   /** Until its outcome is delivered, a step is in `waiting`, `running` or `ended`. */
   readonly waiting = new Set<PendingStep>()
   readonly running = new Map<PendingStep, Activity>()
@@ -654,30 +659,51 @@ export class LiveSteps {
       const message = `The token of ${labelOf(step.identity)} belongs to the run "${token.runKey}". A run can wait only for its own tokens, so fork it at the step that creates the token.`
       return this.#fail(step, new CardumenError('option-invalid', message))
     }
-    this.#begin(step, nowMs, Math.min(timeoutMs, (token?.expiresAtMs ?? Infinity) - nowMs))
+    this.#beginReceive(step, request, nowMs)
     if (dueMsOf(step) > nowMs) return
     const message =
       token === undefined
         ? `No message "${[...schemas.keys()].join('" or "')}" came within ${timeoutMs} ms.`
         : `The token of ${labelOf(step.identity)} was not completed in time.`
-    this.#fail(step, new CardumenError('timed-out', message))
+    const awaited = token && { token: token.id, messageName: token.messageName, expiresAtMs: token.expiresAtMs }
+    this.#fail(step, new CardumenError('timed-out', message), awaited && { awaited })
   }
 
-  async #accept(
-    step: PendingStep,
-    { schemas, isAny, token }: ReceiveRequest,
-    { id, name, value }: Message,
-  ): Promise<void> {
+  #beginReceive(step: PendingStep, { token, timeoutMs = Infinity }: ReceiveRequest, nowMs: number): void {
+    this.#begin(step, nowMs, Math.min(timeoutMs, (token?.expiresAtMs ?? Infinity) - nowMs))
+  }
+
+  /** Drops a message that does not fit its schema. The step waits for the next one, until its first deadline. */
+  #refuse(step: PendingStep, request: ReceiveRequest, arrival: string, error: unknown): void {
+    const { writer, clock } = this.#context
+    const atMs = clock.wallMs()
+    const reason = messageOf(error).slice(0, reasonCharactersMax)
+    const refuses = { arrival, reason, ...(request.token && { token: request.token.id }) }
+    this.#beginReceive(step, request, atMs)
+    writer.append({ kind: 'began', ...step.identity, ...step.location, atMs, refuses })
+    this.#messages.delete(arrival)
+    // Steps that wait for one name take its messages in the order in which they were asked for.
+    const later = [...this.waiting].filter((other) => other.request.type === 'receive' && other.number > step.number)
+    for (const other of later) this.waiting.delete(other)
+    for (const each of [step, ...later]) this.waiting.add(each)
+    this.refusedCount++
+  }
+
+  async #accept(step: PendingStep, request: ReceiveRequest, { id, name, value }: Message): Promise<void> {
+    const { schemas, isAny, token } = request
     const activity = this.#start(step)
     const subject = token === undefined ? `send("${name}")` : `The answer to "${step.identity.name}"`
     const refusal = { code: 'input-refused', executed: 'no', subject } as const
     try {
       await checked(schemas.get(name), decodeCopy(value), refusal, (accepted) => {
         if (this.#stop(step, activity))
-          this.#succeed(step, isAny ? { name, value: accepted } : accepted, { arrival: id })
+          this.#succeed(step, isAny ? { name, value: accepted } : accepted, {
+            arrival: id,
+            ...(token && { spends: token.id }),
+          })
       })
     } catch (error) {
-      if (this.#stop(step, activity)) this.#fail(step, error, { arrival: id })
+      if (this.#stop(step, activity)) this.#refuse(step, request, id, error)
     }
   }
 

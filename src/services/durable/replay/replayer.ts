@@ -751,7 +751,7 @@ export class Replayer {
       const step = this.#pending.get(idOf(entry)) as PendingStep
       if (entry.kind === 'began' || entry.kind === 'child' || entry.kind === 'attempt') {
         if ('cancels' in entry) step.isChildCancelled = true
-        else step.latest = entry
+        else if (!('refuses' in entry)) step.latest = entry
         step.isInherited = true
         if (!this.#recorded.holdsBack(step.id)) this.#live.waiting.add(step)
       } else {
@@ -976,6 +976,7 @@ export class Replayer {
     const live = this.#live
     const nowMs = this.#thread.clock.wallMs()
     const endedBefore = live.ended.size
+    const refusedBefore = live.refusedCount
     if (this.#isShielding) this.#pending.abortStragglers()
     const abortAtMs = this.#pending.limitStragglers(nowMs, this.#call.returned !== undefined)
     this.#report(this.#pending.problem)
@@ -989,6 +990,8 @@ export class Replayer {
       if (this.#endsLoopAt(step)) return
       if (!mayBegin(step) || this.#isHeldBack(step)) continue
       live.advance(step, nowMs, isListening(step))
+      // The step's next message decides whether it still comes before the other waits.
+      if (live.refusedCount > refusedBefore) return this.#turns.soon()
       if (!live.waiting.has(step)) continue
       if (dueMsOf(step) <= nowMs) awaitsCommit = true
       else wakeAtMs = Math.min(wakeAtMs, dueMsOf(step))

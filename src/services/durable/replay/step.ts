@@ -225,7 +225,7 @@ export interface Step {
   patched(name: string): Promise<boolean>
   /** Waits for a duration or until a point in time, without holding a thread or a process. A replay keeps the first end. */
   sleep(name: string, time: Duration | PointInTime): Promise<void>
-  /** Takes the oldest message of this name. Throws `input-refused` if it does not match the schema. */
+  /** Takes the oldest message of this name that matches the schema. It drops those that do not, and `describe()` reports them. */
   receive<Value>(name: string, schema: StandardSchemaV1<unknown, Value>, options?: ReceiveOptions): Promise<Value>
   /** Takes the oldest message that has one of the names of `schemas`, and leaves the others. */
   receiveAny<Schemas extends Readonly<Record<string, StandardSchemaV1>>>(

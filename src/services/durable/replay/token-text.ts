@@ -35,6 +35,13 @@ export function tokenRefusal(code: keyof typeof refusals): CardumenError {
   return new CardumenError(code, refusals[code])
 }
 
+/** For an answer that was stored behind an earlier one, which the run may still refuse. */
+export function spareAnswer(): CardumenError {
+  const message =
+    'The token has an answer that its run has not checked yet. This one counts only if the run refuses that.'
+  return new CardumenError('callback-used', message, { executed: 'unknown' })
+}
+
 /** Undefined if the text does not have the form of a token. */
 export function parseToken(text: unknown): Token | undefined {
   const parts = typeof text === 'string' ? shape.exec(text) : null

@@ -22,6 +22,7 @@ const messages: Readonly<Record<Reason, string>> = {
   'cleaned-up': 'The run has cleaned up, which may have undone its earlier steps. Start a new run if it has.',
   'child-cleaned-up': 'The run has a child that has cleaned up: retry that child first.',
   'ends-again': 'The run was replayed, and failed or stopped again: fix its code, or fork it at an earlier step.',
+  'token-ended': 'The run would wait for a token that takes no answer: fork it at the step that creates the token.',
   'not-delayed': 'The run is not waiting for a delay or for its next attempt.',
   'not-pinned': 'The run is done, or has no pin.',
   'nothing-owed': 'The run owes no such undo.',

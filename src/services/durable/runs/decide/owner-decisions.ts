@@ -16,7 +16,7 @@ import { delayedState, interruptedState } from '../state/run-transactions.ts'
 import { crashesDefault, crashesLeftOf, crashesOf, isSuspect, memberLossesOf } from '../state/crash-counts.ts'
 import { failureTextOf } from '../state/run-failure-text.ts'
 import { encodePage } from '../state/journal-page.ts'
-import { inboxPrefix, pagePartOf, tokenWriteOf } from '../state/run-parts.ts'
+import { inboxPrefix, pagePartOf, type TokenRow, tokenWriteOf } from '../state/run-parts.ts'
 import {
   type DraftRow,
   hasRecords,
@@ -86,7 +86,7 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     part.push(entry)
     sizeBytes += bytesOf(entry)
     if (entry.kind === 'child') operations += operationsPerChild + mostTagsOf(entry) + Number('deadlineMs' in entry)
-    else if (arrivalOf(entry) !== undefined || 'token' in entry) operations++
+    else operations += Number(arrivalOf(entry) !== undefined) + Number(tokenChangeOf(entry) !== undefined)
   }
   return parts
 }
@@ -126,14 +126,17 @@ export function withNotes(before: RunRow, notes: readonly StoredEntry[]): Return
 function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[] {
   const parts: PartWrite[] = []
   let arrivals: Set<string> | undefined
+  let tokens: Map<string, TokenRow['kind']> | undefined
   for (const entry of entries) {
     row.recorded = { atMs: entry.atMs, members: withLatest(row.recorded?.members ?? [], entry.member) }
     if (entry.kind === 'child' && entry.type === 'call') row.hasCalls = true
     if (concernsUndo(entry)) row.hasUndos = true
     if ((entry.kind === 'undo' && entry.note === 'undoing') || 'hasUndone' in entry) row.hasUndone = true
     if (entry.kind === 'undo' && entry.note === 'dropped') row.earlierUndos = undefined
-    if (entry.kind === 'done' && entry.token !== undefined) {
-      parts.push(tokenWriteOf(entry.token, { kind: 'open', runId: runIdOf(row) }))
+    const token = tokenChangeOf(entry)
+    if (token !== undefined) {
+      tokens ??= new Map()
+      tokens.set(token.id, token.kind)
       row.hasTokens = true
     }
     const arrival = arrivalOf(entry)
@@ -141,7 +144,10 @@ function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[]
     arrivals ??= new Set()
     arrivals.add(arrival)
     if ('type' in entry && entry.type === 'receive') row.received++
+    if ('refuses' in entry)
+      row.refused = { count: (row.refused?.count ?? 0) + 1, reason: entry.refuses.reason, received: row.received }
   }
+  tokens?.forEach((kind, id) => parts.push(tokenWriteOf(id, { kind, runId: runIdOf(row) })))
   arrivals?.forEach((arrival) => parts.push({ name: inboxPrefix + arrival }))
   row.tail = row.tail.length === 0 ? entries : [...row.tail, ...entries]
   // A page counts as a record, so the mark of a retry alone stays in the tail.
@@ -153,6 +159,13 @@ function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[]
   return parts
 }
 
+/** The token that the entry creates, spends, or opens again. */
+function tokenChangeOf(entry: StoredEntry): { readonly id: string; readonly kind: TokenRow['kind'] } | undefined {
+  if (entry.kind === 'done' && entry.spends !== undefined) return { id: entry.spends, kind: 'used' }
+  const id = entry.kind === 'done' ? entry.token : 'refuses' in entry ? entry.refuses.token : undefined
+  return id === undefined ? undefined : { id, kind: 'open' }
+}
+
 function withLatest(members: readonly string[], latest: string | undefined): readonly string[] {
   if (latest === undefined || members.at(-1) === latest) return members
   return [...members.filter((member) => member !== latest), latest].slice(-recordersMax)
@@ -161,6 +174,7 @@ function withLatest(members: readonly string[], latest: string | undefined): rea
 /** The id of the inbox item that the entry consumes. Starting a child discards any outcome that it had before. */
 export function arrivalOf(entry: StoredEntry): string | undefined {
   if (entry.kind === 'child') return outcomeIdOf(outcomeKeyOf(entry))
+  if (entry.kind === 'began') return 'refuses' in entry ? entry.refuses.arrival : undefined
   return entry.kind === 'done' || entry.kind === 'failed' ? entry.arrival : undefined
 }
 

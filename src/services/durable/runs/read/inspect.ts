@@ -164,6 +164,11 @@ function leftoversOf({ unfinished = '', owedUndos = [] }: RunRow, inbox: readonl
   return [!isWorded && `The run ${owingText(owedUndos)}`, unfinished, unreadOf(inbox)].filter(Boolean).join(' ')
 }
 
+/** The latest refused message, until the run receives a later one. */
+function refusalOf({ refused, received }: RunRow): string | undefined {
+  return refused?.received === received ? `The run has dropped a malformed message. ${refused.reason}` : undefined
+}
+
 /** The description without the steps. */
 export async function outlineOf(
   engine: Engine,
@@ -178,11 +183,11 @@ export async function outlineOf(
     run.row.hasOutput && readHead(engine, run.key).catch(unlessUnreadable),
   ])
   const isAsked = inbox.items.some(({ kind }) => kind === 'cancel')
-  const { input, state, versions, failures, continuation, instance, carried } = run.row
+  const { input, state, versions, failures, continuation, instance, carried, refused } = run.row
   const leftovers = hasEnded(state) ? leftoversOf(run.row, inbox.items) : ''
   const doubt = state.kind === 'waiting' ? state.doubt : undefined
   return {
-    ...summaryOf(run, stuck.problem ?? journalProblem ?? inbox.problem ?? (leftovers || doubt)),
+    ...summaryOf(run, stuck.problem ?? journalProblem ?? inbox.problem ?? (leftovers || doubt) ?? refusalOf(run.row)),
     ...(await queueFieldOf(engine, run.row)),
     ...(run.row.warning !== undefined && { warning: run.row.warning }),
     input: shown(input),
@@ -201,6 +206,7 @@ export async function outlineOf(
     messages: inbox.items
       .filter((item) => item.kind === 'message')
       .map(({ name, value, atMs }) => ({ name, value: shown(value), sentAtMs: atMs })),
+    ...(refused && { refusedMessages: { count: refused.count, lastReason: refused.reason } }),
     ...stuck,
     ...pause,
     ...(head?.progress !== undefined && { progress: shown(head.progress) }),

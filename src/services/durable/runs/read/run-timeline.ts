@@ -198,6 +198,7 @@ function spansOf(history: readonly StoredEntry[]): Span[] {
       entry.kind === 'threw' ||
       entry.kind === 'undo' ||
       'cancels' in entry ||
+      'refuses' in entry ||
       'isCopy' in entry ||
       (entry.kind === 'attempt' && (entry.attempt === 0 || entry.isPostponed === true))
     )

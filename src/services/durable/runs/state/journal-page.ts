@@ -14,7 +14,7 @@ export function encodePage(entries: readonly StoredEntry[]): Uint8Array {
 /** Undefined for an entry that only serves the replay. */
 function summaryOf(entry: StoredEntry): StepSummary | undefined {
   if (!('name' in entry) || entry.kind === 'threw' || entry.kind === 'undo') return undefined
-  if ('cancels' in entry || 'isCopy' in entry) return undefined
+  if ('cancels' in entry || 'refuses' in entry || 'isCopy' in entry) return undefined
   const { type } = entry
   const name = sqlTextOf(entry.name)
   const number = entry.occurrence + 1

@@ -209,6 +209,8 @@ export interface RunRow extends RunSpec {
   readonly tail: readonly StoredEntry[]
   /** How many messages the run has taken from its inbox. */
   readonly received: number
+  /** The messages that schemas have refused. `received` is that count with the latest of them. */
+  readonly refused?: { readonly count: number; readonly reason: string; readonly received: number }
   /** Executions that ended with their thread or member since the journal last grew. */
   readonly losses: number
   /** The number of members lost in a row. Unset if the latest loss was that of a thread. */

@@ -41,6 +41,8 @@ export const sentPrefix = 'sent/'
 export interface TokenRow {
   readonly kind: 'open' | 'used'
   readonly runId: string
+  /** The digest of the latest answer, until the run has checked one against its schema. */
+  readonly unchecked?: string
 }
 
 export function tokenWriteOf(id: string, row: TokenRow): PartWrite {
