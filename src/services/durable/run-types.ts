@@ -150,6 +150,7 @@ export interface UnchangedRun {
     | 'ends-again'
     | 'token-ended'
     | 'not-delayed'
+    | 'superseded'
     | 'not-pinned'
     | 'nothing-owed'
     | 'cannot-undo'

@@ -51,6 +51,7 @@ const t = words(
       'token-ended':
         'The token that the run waits for takes no answer: start the run again from the step that creates it',
       'not-delayed': 'The run is not waiting for a delay or for its next attempt',
+      superseded: 'A later run of its debounce or throttle key has newer arguments',
       'not-pinned': 'The run is done, or has no pin',
       'nothing-owed': 'The run owes no such undo',
       'cannot-undo': 'The undo cannot be run: undo the step yourself, and waive it',
@@ -98,6 +99,7 @@ const t = words(
       'ends-again': 'La ejecución volvió a fallar o a detenerse: corrija su código, o repítala desde un paso anterior',
       'token-ended': 'El token que espera la ejecución ya no admite respuesta: repítala desde el paso que lo crea',
       'not-delayed': 'La ejecución no espera un retraso ni su siguiente intento',
+      superseded: 'Una ejecución posterior con su clave de debounce o throttle tiene argumentos más recientes',
       'not-pinned': 'La ejecución ha terminado, o no está fijada',
       'nothing-owed': 'La ejecución no tiene pendiente esa compensación',
       'cannot-undo': 'La compensación no se puede ejecutar: deshaga el paso por su cuenta y descártela',

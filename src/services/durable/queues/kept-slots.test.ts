@@ -239,6 +239,17 @@ describe('a job that backs off without keepSlot', () => {
 })
 
 describe('a debounced or throttled run', () => {
+  play('is not retried once its key has a later run', { keepSlot: false }, async ({ add }) => {
+    const options = { debounce: { key: 'page', periodMs: 100 } }
+    const older = await add('a', 'fails once', options)
+    await assert.rejects(older.result())
+    const newer = await add('b', 'fails once', options)
+    await assert.rejects(newer.result())
+    const reasons: string[] = []
+    const retry = (run: RunHandle) => run.retry({ onUnchanged: ({ reason }) => reasons.push(reason) })
+    assert.deepEqual([await retry(older), await retry(newer), reasons], [false, true, ['superseded']])
+  })
+
   for (const kind of ['debounce', 'throttle'])
     for (const queue of [path, undefined])
       play(

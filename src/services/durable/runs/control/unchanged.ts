@@ -24,6 +24,7 @@ const messages: Readonly<Record<Reason, string>> = {
   'ends-again': 'The run was replayed, and failed or stopped again: fix its code, or fork it at an earlier step.',
   'token-ended': 'The run would wait for a token that takes no answer: fork it at the step that creates the token.',
   'not-delayed': 'The run is not waiting for a delay or for its next attempt.',
+  superseded: 'A later run of its debounce or throttle key has newer arguments. Purge this one, or force the retry.',
   'not-pinned': 'The run is done, or has no pin.',
   'nothing-owed': 'The run owes no such undo.',
   'cannot-undo': 'The records of that step are gone: undo it by hand, and waive its undo.',

@@ -148,6 +148,13 @@ export function mayGoOn(row: RunRow): boolean {
   return row.state.kind === 'stopped' ? row.state.isMisfit === true : endOf(row) === undefined
 }
 
+/** Whether a later run of its key no longer waits for this one, which would overlap it or bring back older arguments. */
+export async function isSuperseded(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  if (row.trigger === undefined || mayGoOn(row)) return false
+  const entry = await engine.get(row.trigger)
+  return (entry && triggerRowOf(entry))?.run !== key
+}
+
 function dueAtMsOf(
   { kind, periodMs, maxWaitMs }: Trigger,
   last: TriggerRow | undefined,
