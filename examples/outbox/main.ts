@@ -14,20 +14,16 @@ if (engine === undefined) throw new Error('Set DATABASE_URL to the URL of a Post
 const pool = new pg.Pool({ connectionString: engine })
 await pool.query('create table if not exists example_users (id serial primary key, email text, credit int default 0)')
 
-const Users = defineWork(
-  'users',
-  {
-    async onboard(id: number): Promise<string> {
-      // Whatever crashes, the credit is added once.
-      const credit = await step.transaction('bonus', pool, async (transaction) => {
-        const sql = 'update example_users set credit = credit + 10 where id = $1 returning credit'
-        return (await transaction.query<{ credit: number }>(sql, [id])).rows[0]?.credit
-      })
-      return `welcome, with a credit of ${credit}`
-    },
+const Users = defineWork('users', {
+  async onboard(id: number): Promise<string> {
+    // Whatever crashes, the credit is added once.
+    const credit = await step.transaction('bonus', pool, async (transaction) => {
+      const sql = 'update example_users set credit = credit + 10 where id = $1 returning credit'
+      return (await transaction.query<{ credit: number }>(sql, [id])).rows[0]?.credit
+    })
+    return `welcome, with a credit of ${credit}`
   },
-  { cleanups: 'declared' },
-)
+})
 
 // The handler of a request needs only a thin client, so it could be a serverless function.
 const client = connect({ engine })

@@ -10,15 +10,11 @@ function charge(item: string, key: string): string {
   return `receipt ${key}`
 }
 
-export const orders = defineWork(
-  'orders',
-  {
-    async order(item: string) {
-      const receipt = await step('charge', ({ key }) => charge(item, key), retried)
-      const isApproved = await step.receive('approval', z.boolean())
-      if (!isApproved) return await step('refund', () => `Refunded ${receipt}.`, retried)
-      return await step('ship', () => `Shipped the ${item} with ${receipt}.`, retried)
-    },
+export const orders = defineWork('orders', {
+  async order(item: string) {
+    const receipt = await step('charge', ({ key }) => charge(item, key), retried)
+    const isApproved = await step.receive('approval', z.boolean())
+    if (!isApproved) return await step('refund', () => `Refunded ${receipt}.`, retried)
+    return await step('ship', () => `Shipped the ${item} with ${receipt}.`, retried)
   },
-  { cleanups: 'declared' },
-)
+})

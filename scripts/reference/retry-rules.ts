@@ -26,5 +26,5 @@ function cellOf(rule: Rule, action: Action): string {
   if (ruling === undefined) return '–'
   if (ruling === 'refuse') return action === 'attempt' ? 'no' : 'needs `force`'
   const footnote = action === 'retry' && rule.storedAs !== undefined ? '¹' : ''
-  return (ruling === 'warn' ? 'warns' : 'yes') + footnote
+  return `yes${footnote}`
 }

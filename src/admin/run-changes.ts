@@ -14,7 +14,11 @@ interface UndoChange {
 /** Without `retry`, `runNow`, `unpin` or `undos`, the runs are cancelled. `deadline` is in milliseconds. */
 export type ChangeOptions = Readonly<
   Partial<Record<'retry' | 'unpin' | 'runNow' | 'skipUnasked' | 'force' | 'descendants', boolean>>
-> & { readonly unless?: readonly Exclusion[]; readonly undos?: UndoChange; readonly deadline?: number | undefined }
+> & {
+  readonly unless?: readonly Exclusion[] | undefined
+  readonly undos?: UndoChange
+  readonly deadline?: number | undefined
+}
 
 export const unlessRemoved = recoverWith(undefined, 'run-unknown')
 

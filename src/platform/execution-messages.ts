@@ -82,13 +82,15 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
   const flags =
     bit(1, run.code !== 'same') |
     bit(2, run.isUntouched) |
+    bit(4, run.hasEnded) |
     bit(8, run.isAwaited) |
     bit(16, isShared) |
     bit(32, run.mayPin) |
     bit(64, run.code === 'older') |
     bit(128, run.code === 'unknown') |
     bit(256, run.wasCutOff) |
-    bit(512, run.mayPark)
+    bit(512, run.mayPark) |
+    bit(1024, run.hasPlainCleanups)
   const args: unknown[] = [
     run.key,
     run.input,
@@ -123,11 +125,13 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     input: args[1],
     code: (flags & 1) === 0 ? 'same' : (flags & 64) > 0 ? 'older' : (flags & 128) > 0 ? 'unknown' : 'changed',
     isUntouched: (flags & 2) > 0,
+    hasEnded: (flags & 4) > 0,
     isAwaited: (flags & 8) > 0,
     isThreadShared: (flags & 16) > 0,
     mayPin: (flags & 32) > 0,
     wasCutOff: (flags & 256) > 0,
     mayPark: (flags & 512) > 0,
+    hasPlainCleanups: (flags & 1024) > 0,
     valueBytesMax: args[3],
     startedAtMs: args[4],
     attempts: args[5],

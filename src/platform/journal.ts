@@ -51,7 +51,7 @@ export interface StepLocation {
   readonly isInserted?: true
   /** The id of the step of which this is the `undo`. */
   readonly undoes?: string
-  /** An operator has asked for this undo after the end of the run. A replay skips its entries. */
+  /** An operator has asked for this undo or skipped step after the end of the run. A replay skips its entries. */
   readonly isRequested?: true
   readonly hasUndo?: true
   /** It was asked for inside `step.cleanup`. */
@@ -68,7 +68,7 @@ export interface StepLocation {
  * - `withdrawn`: it has had no effect after all.
  * - `voided`: the next retry begins the step again, because it has followed an undone step or was a cleanup.
  * - `renewed`: it is voided and repeatable, and gets a new key although it has no result.
- * - `stale`: it has followed an undone step after a swallowed cancellation, and cannot begin again. A retry must not ask for it.
+ * - `stale`: only in older journals, where a step has followed a swallowed cancellation. Nothing reads it.
  * - `delivered`: its cancelled branch gets its result instead of `abort`, so that the function can undo it.
  * - `open`: the step has an undo, although the entry of its success does not say so.
  * - `child`: the run has failed without the outcome of this call, whose child was not undone.
@@ -77,6 +77,11 @@ export interface StepLocation {
  * - `dropped`: the run has passed a point of no return.
  * - `waived`, `passed`: an operator has waived the undo, or a fork owns it.
  * - `requested`: until the undo has an outcome, executions run nothing but such undos.
+ *
+ * Three notes concern the step itself, which a cancellation has kept from beginning.
+ * - `skipped`: the function has asked for it after it had got that cancellation.
+ * - `chosen`: an operator has asked to run it.
+ * - `forgone`: an operator has waived it, and all other skipped steps.
  */
 export type UndoNote =
   | 'begun'
@@ -95,6 +100,9 @@ export type UndoNote =
   | 'waived'
   | 'passed'
   | 'requested'
+  | 'skipped'
+  | 'chosen'
+  | 'forgone'
 
 /** An answer of `step.patched`. `after` is as for a step. */
 export interface Patch {
@@ -218,6 +226,8 @@ export type StepEntry = StepIdentity &
         readonly abort?: Uint8Array | undefined
         /** The run was cancelled while the step was pending. */
         readonly isCancelled?: true
+        /** Changed code has added the step, and the cancelled run has gone on to its records without it. */
+        readonly isPassedOver?: true
         /** As in the child's `Arrival`. */
         readonly isResumable?: true
         readonly hasOpenUndos?: true
@@ -253,13 +263,11 @@ export type Entry =
    * With `skipsUnasked`, the code need not ask for the steps that were recorded so far. An automatic attempt leaves the
    * field out; a retry by an operator or a parent always sets it.
    * `hasCleanup` is for a fork: some of the recorded steps followed a failure that is not in the fork's journal.
-   * With `isForced`, the steps noted as `stale` count as sound.
    */
   | (EntryBase & {
       readonly kind: 'retried'
       readonly skipsUnasked?: boolean
       readonly hasCleanup?: true
-      readonly isForced?: true
     })
 
 /** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
@@ -316,6 +324,8 @@ export interface RunHistory {
   readonly wasCutOff?: boolean | undefined
   /** The previous execution has ended with this flag, so no attempt follows if the function throws. Only for a work. */
   readonly isFailureFinal?: boolean | undefined
+  /** Set for an older run: its plain steps still begin after a cancellation, unless its function declares its cleanups. */
+  readonly hasPlainCleanups?: boolean | undefined
   /** The first argument is the error of a failed run, whose cause must be revived. Only for a work. */
   readonly isHandler?: boolean | undefined
   /** The encoded value for the middleware. Only for a work. */
@@ -384,6 +394,7 @@ export interface RetryObstacle {
     | 'fixed'
     | 'given-up'
     | 'unasked'
+    | 'skipped'
   /** The name of the step or message, or the key of the child. */
   readonly step: string
   /** The name of the undone step that it has followed. */

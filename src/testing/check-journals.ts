@@ -88,7 +88,7 @@ export async function checkJournals(
   for (const file of files) {
     const run = readJournalFile(file)
     const finding = await dryRunWithin(timeoutMs, run, codeFor(run, code, file))
-    if (finding !== undefined) findings.push({ file, key: run.key, ...finding })
+    if (finding !== undefined) findings.push({ file, key: run.key, ...finding } as JournalFinding)
   }
   const report = { checked: files.length, findings }
   if (findings.length === 0) return report

@@ -7,9 +7,16 @@ import { RunningJob } from '../platform/running-job.ts'
 import { workModuleOf, workTargetOf } from '../platform/work-targets.ts'
 import { argumentsOf } from '../services/durable/replay/checked-arguments.ts'
 import { schemaOf } from '../services/durable/replay/function-flags.ts'
-import { type Incompatibility, rehearse, type Stage } from '../services/durable/replay/rehearsal.ts'
+import {
+  type Incompatibility,
+  rehearse,
+  type Stage,
+  stepsSkippedByCancellation,
+} from '../services/durable/replay/rehearsal.ts'
 import { Replayer } from '../services/durable/replay/replayer.ts'
 import type { KnownClasses } from '../services/durable/replay/error-lineage.ts'
+import { skipCure } from '../services/durable/replay/skipped-steps.ts'
+import { listOf } from '../services/durable/replay/step-requests.ts'
 import { withSystem, workRunOf } from '../services/durable/replay/step.ts'
 import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
 import { nameInWork, type Work, workKey } from '../services/durable/work/interface.ts'
@@ -64,8 +71,15 @@ export function codeOfExports(module: string, exports: object): CheckedCode {
   }
 }
 
-/** Resolves to undefined if the run would continue. It never settles if the function awaits something else that does not. */
-export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Incompatibility | undefined> {
+/**
+ * Resolves to undefined if the run would continue. It never settles if the function awaits something else that does not.
+ * @param triesCancellation - also finds the steps that a cancellation would skip, where the run is now.
+ */
+export async function dryRun(
+  run: SavedRun,
+  code: CheckedCode,
+  triesCancellation = false,
+): Promise<Incompatibility | undefined> {
   let target: Target
   try {
     target = code.find(run.functionName)
@@ -86,15 +100,26 @@ export async function dryRun(run: SavedRun, code: CheckedCode): Promise<Incompat
   const { clock } = new TestTime(Date.now())
   const thread = { ...code, clock, system: noSystem }
   const begin: Stage['begin'] = (history, standIns) => Replayer.rehearsing(history, thread, standIns, target)
-  // A function without steps does its work when it is called.
-  const replay = async (): Promise<Verdict> =>
-    hasSteps ? await rehearse({ history: { ...run, code: 'changed' }, clock, begin }) : undefined
+  const stage: Stage = { history: { ...run, code: 'changed' }, clock, begin }
+  const replay = async (): Promise<Verdict> => {
+    // A function without steps does its work when it is called.
+    if (!hasSteps) return undefined
+    const verdict = await rehearse(stage)
+    return 'problem' in verdict || !triesCancellation ? verdict : await skippedStepsIn(stage)
+  }
   const verdict = await currentJob.run(new RunningJob(), () =>
     withSystem(noSystem, () => inContext(run, middleware, replay)),
   )
   if (verdict === undefined || !('problem' in verdict)) return undefined
   // Without their keys, runs with the same problem have the same text.
   return { ...verdict, problem: verdict.problem.replace(`The run "${run.key}"`, 'The run') }
+}
+
+async function skippedStepsIn(stage: Stage): Promise<Incompatibility | undefined> {
+  const names = new Set((await stepsSkippedByCancellation(stage)).map(({ name }) => `"${name}"`))
+  if (names.size === 0) return undefined
+  const problem = `A cancellation or deadline would skip ${listOf([...names])}, which a new run would then owe. ${skipCure} Otherwise rethrow the cancellation.`
+  return { verdict: 'owes', problem, ...(stage.history.hasPlainCleanups === true && { isOnlyForNewRuns: true }) }
 }
 
 /** The function may need the context of its middleware to choose its steps. */

@@ -24,6 +24,7 @@ export async function writeJournalFile(path: string, { input, carried, journal, 
     format,
     version,
     ...head,
+    hasPlainCleanups: head.hasPlainCleanups === true,
     input: base64Of(input),
     carried: carried && base64Of(carried),
     journal: journal.map(savedEntryOf),
@@ -98,7 +99,9 @@ export function readJournalFile(path: string): SavedRun {
   // JSON writes Infinity as null.
   const start = { attempts: Number(attempts ?? Infinity), startedAtMs: Number(startedAtMs) }
   const carried = 'carried' in content && { carried: bytesOf(content['carried'], '"carried"') }
-  return { key, module, functionName, attempt: count, ...start, ...carried, input, journal: entries }
+  // Older files lack the field.
+  const hasPlainCleanups = content['hasPlainCleanups'] !== false
+  return { key, module, functionName, attempt: count, ...start, ...carried, hasPlainCleanups, input, journal: entries }
 }
 
 function isEntry({ kind, type, name, occurrence, after = '', upTo = 0, patches = [], readings = [] }: Fields): boolean {

@@ -4,14 +4,17 @@ import { acceptedInput } from '../services/durable/replay/checked-arguments.ts'
 import { schemaOf } from '../services/durable/replay/function-flags.ts'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
-import { checkNumber, checkOptionNames } from '../base/option-checks.ts'
+import { checkNumber, checkOptionNames, warnOnce } from '../base/option-checks.ts'
 import { type Duration, millisecondsOf } from '../base/temporal.ts'
 import type { Cancel } from '../platform/clock.ts'
 import type { JobOptions } from '../platform/job-options.ts'
 import { resolveRun } from '../platform/run-defaults.ts'
 import { keyOfText } from '../platform/run-keys.ts'
 import { workTargetOf } from '../platform/work-targets.ts'
+import { UndoLedger } from '../services/durable/journal/undo-ledger.ts'
 import { graceMs } from '../services/durable/replay/cleanup.ts'
+import { skipCure } from '../services/durable/replay/skipped-steps.ts'
+import { listOf } from '../services/durable/replay/step-requests.ts'
 import { stepsOfJournal, stoppedRun, unreadOf } from '../services/durable/runs/read/inspect.ts'
 import type { StepDescription } from '../services/durable/run-types.ts'
 import type { System } from '../services/system.ts'
@@ -75,7 +78,7 @@ export interface TestRun<Result = unknown> {
   readonly events: readonly unknown[]
   /** The latest value of `reportProgress`. */
   readonly progress: unknown
-  /** After its end, the steps that it did not await and the messages that it did not receive, as in `describe`. */
+  /** After its end, the steps that it did not await or that a cancellation skipped, and the messages that it did not receive, as in `describe`. */
   readonly problem: string | undefined
   /**
    * Skips time until the run and any failure handlers have ended, and returns or throws what `result` of a real run does.
@@ -117,6 +120,14 @@ function inputOfStart(target: unknown, given: Uint8Array): Uint8Array | undefine
   if (!(accepted instanceof Promise)) return accepted
   accepted.catch(() => undefined)
   return given
+}
+
+/** A real run would owe these steps. Few tests read the problem of a cancelled run, and none can read that of its child. */
+function warnOfSkippedSteps(run: MemoryRun): void {
+  const names = new UndoLedger(run.journal).skips.open.map(({ step }) => `"${step.name}"`)
+  if (names.length === 0) return
+  const text = `The function ${run.saved().functionName} asks for ${listOf(names)} after it was cancelled, which a real run would owe.`
+  warnOnce('CARDUMEN_STEP_SKIPPED', text, () => skipCure)
 }
 
 export class FamilyRun implements TestRun {
@@ -201,6 +212,7 @@ export class FamilyRun implements TestRun {
     // A child that has not begun may still ask for any step.
     const haveAllBegun = this.runs.every((run) => run.outcome !== undefined || run.stepNames.size > 0)
     if (haveAllBegun && this.runs.some((run) => run.hasRunRealCode)) this.#family.mocks.warnOfUnmatched()
+    for (const run of this.runs) warnOfSkippedSteps(run)
     if (outcome.kind === 'done') return decode(outcome.value)
     throw decode(outcome.value)
   }

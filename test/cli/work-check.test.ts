@@ -67,6 +67,11 @@ it('work check finds what a release would stop, and runs no body', slow, async (
   assert.deepEqual(await check(old, 'flows.js'), [1])
   assert.equal(readFileSync(join(old, 'bodies'), 'utf8'), bodies)
 
+  const refunding = release('refunding', {
+    'flows.js': flows("await act('charge'); await wait().catch(() => act('refund'))"),
+  })
+  assert.deepEqual(await check(refunding, '--skip', 'mails'), [1, 'order owes'])
+
   const bad = release('bad', {
     'flows.js': flows("await act('pay')", 'renamed'),
     'app.js': app('post', "z.string().default('')"),

@@ -105,7 +105,8 @@ it('says why an action changes nothing, and leaves out a forked job even if its 
   ])
   for (const wrong of [{ unless: 'forked' }, { unless: ['canceled'] }, { onUnchanged: true }])
     await assert.rejects(queue.retryFailed(wrong as never), { code: 'option-invalid' })
-  assert.equal(await queue.retryFailed(), 1, 'without options it retries the forked job')
+  assert.equal(await queue.retryFailed(), 0, 'without options it leaves out the forked job')
+  assert.equal(await queue.retryFailed({ unless: [] }), 1)
   assert.equal(await system.runs.get('api-cancelled').retry(), true)
 })
 

@@ -148,7 +148,6 @@ describe('owed undos', slow, () => {
     const output = await cardumen('work undos t --retry', 1)
     assert.match(output, /^t: still owed.*"t\/seats".*503/)
     assert.match(output, /Warning: t may already have undone its child "seats" by hand/)
-    assert.match(output, /retryUndos runs the undos of a child of trip/)
     assert.match(await cardumen('work runs t'), /work undos --retry t\/seats/)
     assert.match(await (await post(url, 'workRun', { key: 't' })).text(), /"owingChild":"t\/seats"/)
     assert.match(await cardumen('work undos --step seat.20 --retry --json', 1), /"outcome":"owed".*seat\.20/)

@@ -28,8 +28,10 @@ describe('a run that is being cancelled', () => {
       try {
         await step.receive('go', z.unknown())
       } finally {
-        await step.sleep('tidy', cleanupMs)
-        if (needsAnswer) await step.receive('answer', z.unknown())
+        await step.cleanup(async () => {
+          await step.sleep('tidy', cleanupMs)
+          if (needsAnswer) await step.receive('answer', z.unknown())
+        })
       }
     },
   })

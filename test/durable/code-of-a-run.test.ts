@@ -62,7 +62,7 @@ class Stage {
     try {
       await flow()
     } finally {
-      await step('undo', () => this.log.push(`undo ${step.run.key}`))
+      await step.cleanup(() => step('undo', () => this.log.push(`undo ${step.run.key}`)))
     }
   }
 }
@@ -311,7 +311,9 @@ describe('a retry', () => {
     )
 
   play('of a cancelled run leaves the child that had lost its race', async (stage) => {
-    const trips = defineWork('trips', { hotel: () => stage.nap().catch(() => step.sleep('cleanup', 5_000)) })
+    const trips = defineWork('trips', {
+      hotel: () => stage.nap().catch(() => step.cleanup(() => step.sleep('cleanup', 5_000))),
+    })
     await stage.world.on('m1', (system) => system.serve(trips))
     const late = () => step.sleep('limit', 500)
     await stage.serve('m1', () => step.race('trip', { hotel: () => step.call('it', trips.hotel), late }))

@@ -199,7 +199,7 @@ describe('the run whose key a message takes', () => {
       warehouse.isDown = false
       const counts: number[] = []
       for (const run of [fork, await firstMoved(system)]) {
-        await run.retry()
+        await run.retry({ unless: [] })
         await system.sleep(2_000)
         await run.cancel()
         await assert.rejects(run.result(), { code: 'cancelled' })

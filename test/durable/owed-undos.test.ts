@@ -165,7 +165,9 @@ describe('an owed undo', () => {
         await settle()
         await system.runs.delete('k/child')
         await (await start({ key: 'k/child' })).result()
-        assert.equal(await refusalOf((options) => run.retryUndos(options)), 'cannot-undo')
+        // The step that has followed the call may have undone it.
+        assert.equal(await refusalOf((options) => run.retryUndos(options)), 'not-named')
+        assert.equal(await refusalOf((options) => run.retryUndos({ ...options, step: 'child' })), 'cannot-undo')
         await settle()
         assert.deepEqual([bank.charges, bank.refundKeys], [2, []])
       },

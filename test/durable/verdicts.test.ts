@@ -1,10 +1,9 @@
 /** What the judge's objections mean for retries and forks of whole runs. */
 import assert from 'node:assert/strict'
-import process from 'node:process'
 import { describe, it } from 'node:test'
 import { join, step } from '../../src/cardumen.ts'
 import { connect } from '../../src/node/client/connect.ts'
-import type { RunHandle, StartOptions } from '../../src/services/durable/run-types.ts'
+import type { RetryOptions, RunHandle, StartOptions } from '../../src/services/durable/run-types.ts'
 import { defineWork } from '../../src/services/durable/work/interface.ts'
 import type { System } from '../../src/services/system.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
@@ -64,14 +63,14 @@ function play(
   )
 }
 
-async function refusalOf(run: RunHandle): Promise<string> {
+async function refusalOf(run: RunHandle, options?: RetryOptions): Promise<string> {
   let text = ''
-  assert.equal(await run.retry({ onUnchanged: ({ message }) => (text = message) }), false)
+  assert.equal(await run.retry({ ...options, onUnchanged: ({ message }) => (text = message) }), false)
   return text
 }
 
 describe('a refund in catch', () => {
-  const doubt = /keeps the result of step "charge", which step "refund" may have undone/
+  const doubt = /would keep the result of step "charge", which step "refund" may have undone/
   const refunding = (work: Main) => async () => {
     await step('charge', noted)
     try {
@@ -81,21 +80,14 @@ describe('a refund in catch', () => {
       throw error
     }
   }
-  async function warningOf(run: RunHandle): Promise<string> {
-    await run.result().catch(() => undefined)
-    return (await run.describe()).warning ?? ''
-  }
 
-  it('refuses a retry, and warns of exactly the forks that would ship unpaid', async (context) => {
-    const { mock } = context.mock.method(process, 'emitWarning', () => undefined)
-    await play({ main: refunding(ship) }, async ({ run }) => {
+  it('refuses a retry, and exactly the forks that would ship unpaid', () =>
+    play({ main: refunding(ship) }, async ({ run }) => {
       assert.match(await refusalOf(run), /"refund"/)
-      assert.match(await warningOf(await run.fork('ship')), doubt)
-      assert.equal(await warningOf(await run.fork('ship', { force: true })), '')
-      for (const name of ['charge', 'refund']) assert.equal(await warningOf(await run.fork(name)), '')
-    })
-    assert.equal(mock.calls.filter((call) => doubt.test(String(call.arguments[0]))).length, 1)
-  })
+      await assert.rejects(run.fork('ship'), doubt)
+      await run.fork('ship', { force: true })
+      for (const name of ['charge', 'refund']) await run.fork(name)
+    }))
 
   const sequels: Record<string, Main> = {
     'throws an error of its own': () => Promise.reject(new Error('Refunded.')),
@@ -104,10 +96,10 @@ describe('a refund in catch', () => {
     'fails at another step': () => step('mail', () => assert.fail()),
   }
   for (const [title, sequel] of Object.entries(sequels))
-    it(`warns of a fork if the function then ${title}`, () =>
+    it(`refuses a fork if the function then ${title}`, () =>
       play({ main: () => refunding(ship)().catch(sequel) }, async ({ run }) => {
-        assert.match(await warningOf(await run.fork('ship')), doubt)
-        assert.equal(await warningOf(await run.fork('refund')), '')
+        await assert.rejects(run.fork('ship'), doubt)
+        await run.fork('refund')
       }))
 
   it('is not suspected in the step that follows a race', () => {
@@ -117,41 +109,39 @@ describe('a refund in catch', () => {
       await step.race('race', { slow: pack, fast: () => step('quote', noted) })
       await step('mail', noted)
     }
-    return play({ main }, async ({ run }) => assert.equal(await warningOf(await run.fork('label')), ''))
+    return play({ main }, async ({ run }) => assert.ok((await run.fork('label')).isNew))
   })
 
   it('is an ordinary step if cleanups are declared', () =>
-    play(
-      { main: refunding(ship) },
-      async ({ run }) => assert.equal(await warningOf(await run.fork('ship')), ''),
-      {},
-      true,
-    ))
+    play({ main: refunding(ship) }, async ({ run }) => assert.ok((await run.fork('ship')).isNew), {}, true))
 
-  for (const [event, options] of Object.entries({ cancellation: {}, deadline: { deadlineMs: 1_000 } }))
-    it(`warns of a fork and a retry after a ${event}`, () =>
-      play(
-        { main: refunding(pack) },
-        async ({ run }) => {
-          await run.cancel()
-          assert.equal(await warningOf(run), '')
-          assert.match(await warningOf(await run.fork('pack')), new RegExp(`undone after a ${event}`))
-          assert.equal(await run.retry(), true)
-          assert.match(await warningOf(run), doubt)
-        },
-        options,
-      ))
-
-  it('of a cancelled child warns of the retry of its parent', () => {
+  it('of a cancelled child stops the retry of its parent, once it has been run by name', () => {
     const child = refunding(pack)
-    return play({ child, main: () => step.call('child', child) }, async ({ run }) => {
+    return play({ child, main: () => step.call('child', child) }, async ({ system, run }) => {
       await run.cancel()
       await assert.rejects(run.result())
-      assert.equal(await run.retry(), true)
-      assert.match(await warningOf(run), /"k\/child" keeps the result/)
+      assert.match((await run.describe()).problem ?? '', /owes an undo. A cancellation skipped "refund"/)
+      const owing = system.runs.get('k/child')
+      assert.equal(await owing.retryUndos({ step: 'refund' }), true)
+      await assert.rejects(owing.result())
+      assert.deepEqual(keys, ['child/charge', 'child/refund'])
+      assert.match(await refusalOf(run), /"k\/child"\. The step "refund", which a cancellation had skipped, was run/)
     })
   })
 })
+
+it('every route of a retry leaves out a run that was forked, unless its caller says otherwise', () =>
+  play(
+    { main: ship },
+    async ({ system, run }) => {
+      await (await run.fork('ship')).result()
+      assert.match(await refusalOf(run), /already started again as a fork/)
+      const queue = system.queue('/queues/orders')
+      assert.equal(await queue.retryFailed(), 0)
+      assert.equal(await queue.retryFailed({ unless: [] }), 1)
+    },
+    { queue: '/queues/orders' },
+  ))
 
 const charge: Main = () => step('charge', noted, { undo: (_, context) => noted(context) })
 
@@ -280,7 +270,7 @@ describe('a retry needs force for a removed child that was undone', () => {
       await system.runs.get('k/child').cancel()
       await assert.rejects(system.runs.get('k/child/leaf').result(), { code: 'cancelled' })
       assert.equal((await system.runs.delete('k/child/leaf')).deleted, 1)
-      assert.match(await refusalOf(run), /"k\/child\/leaf" has been removed/)
+      assert.match(await refusalOf(run, { unless: [] }), /"k\/child\/leaf" has been removed/)
     })
   })
 })
@@ -290,30 +280,11 @@ it('a retry waits for the verdict of a child that is still cleaning up', () => {
   const child: Main = () => step('rent', noted).then(pack).finally(release)
   return play({ child, main: () => Promise.all([step.call('child', child), ship()]) }, async ({ system, run }) => {
     await system.runs.get('k/child').cancel()
-    assert.match(await refusalOf(run), /cleanup of the run includes step "release"/)
+    assert.match(await refusalOf(run, { unless: [] }), /cleanup of the run includes step "release"/)
   })
 })
 
-for (const hasStopped of [false, true])
-  it(`force reaches a grandchild that has caught its own deadline${hasStopped ? ', and has stopped since' : ''}`, () => {
-    async function leaf(): Promise<void> {
-      await charge()
-      await step.sleep('pack', isDown ? 5_000 : 0).catch(() => undefined)
-      await step('ship', noted)
-    }
-    const child: Main = () => step.with({ deadlineMs: 1_000 }).call('leaf', leaf)
-    return play({ leaf, child, main: () => step.call('child', child) }, async ({ run }) => {
-      if (hasStopped) {
-        await run.retry()
-        await assert.rejects(run.result(), /would keep step "ship"/)
-      }
-      assert.equal(await run.retry({ force: true }), true)
-      await run.result()
-      assert.equal(keys.join().replaceAll('child/leaf/', ''), 'charge,ship,charge.undo,charge@2')
-    })
-  })
-
-it('a thin client is warned of a fork, and has newer code judge a retry', needsPostgres, async () => {
+it('a thin client is refused a fork, and has newer code judge a retry', needsPostgres, async () => {
   await using server = await TestPostgres.start()
   const engine = server.newSystem()
   await using client = connect({ engine })
@@ -344,6 +315,5 @@ it('a thin client is warned of a fork, and has newer code judge a retry', needsP
   assert.equal(await client.runs.get('k').retry(), true)
   await client.runs.get('k').result()
   assert.deepEqual(keys.slice(-2), ['charge@2', 'quote@2'])
-  const fork = await client.runs.get('r').fork('ship')
-  assert.match((await fork.describe()).warning ?? '', /step "rent", which step "release"/)
+  await assert.rejects(client.runs.get('r').fork('ship'), /step "rent", which step "release"/)
 })

@@ -33,8 +33,8 @@ export const guessMutants: readonly TestedMutant[] = [
   },
   {
     name: 'retry-ignores-live-handler',
-    breaks: 'A retry does not warn of a failure handler that is still under way.',
-    file: `${runs}/control/late-handlers.ts`,
+    breaks: 'A retry does not wait for a failure handler that is still under way.',
+    file: `${runs}/end/failure-handlers.ts`,
     find: 'run.row.failures?.isHandled !== true',
     replace: 'true',
     test: lateHandlers,

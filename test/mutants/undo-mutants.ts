@@ -7,6 +7,14 @@ const sagas = { file: 'test/workflows/sagas/sagas.test.ts' }
 
 export const undoMutants: readonly TestedMutant[] = [
   {
+    name: 'skipped-step-runs-in-bulk',
+    breaks: 'A request that names no step runs one that a cancellation has skipped.',
+    file: 'src/services/durable/runs/control/retry-and-waive.ts',
+    find: 'choice.step === undefined || skipped.length > 1',
+    replace: 'skipped.length > 1',
+    test: { file: 'test/durable/replay/cleanups.test.ts' },
+  },
+  {
     name: 'undo-unknown-forgotten-by-success',
     breaks: 'A run that succeeds does not report a step that may have taken effect.',
     file: 'src/services/durable/journal/undo-ledger.ts',

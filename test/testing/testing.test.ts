@@ -23,7 +23,7 @@ async function order(id: string) {
       await step('remind', () => undefined)
     }
   } catch (error) {
-    await step('refund', () => 'refunded')
+    await step.cleanup(() => step('refund', () => 'refunded'))
     throw error
   }
 }
@@ -61,6 +61,15 @@ describe('a run under a test', () => {
     await assert.rejects(testRun(order, ['42'], { steps: { charge }, deadlineMs: dayMs }).result(), {
       code: 'timed-out',
     })
+  })
+
+  it('names a step in catch that a cancellation skips', async ({ mock }) => {
+    const emitted = mock.method(process, 'emitWarning', () => undefined).mock
+    const run = testRun(() => step.sleep('a day', dayMs).catch(() => step('give back', () => assert.fail())))
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    assert.match(run.problem ?? '', /A cancellation skipped "give back"/)
+    assert.match(String(emitted.calls.at(-1)?.arguments[0]), /"give back" after it was cancelled/)
   })
 
   it('has attempts, continues as a new run, and knows the classes of errors', async () => {

@@ -106,7 +106,7 @@ function linesOf(statement: Statement, release: Release): string[] {
     case 'finally': {
       // Only a digit tells the name of the undo from that of the first step in the block.
       const undoName = shown(inner[0]?.name.replace(/\d*$/, '0$&'))
-      const undo = `await ${stepOf(`undo ${name}`, { undoes: inner.flatMap(settledBy) }, { cancellable: false }, undoName)}`
+      const undo = `await step.cleanup(() => ${stepOf(`undo ${name}`, { undoes: inner.flatMap(settledBy) }, { cancellable: false }, undoName)})`
       const onward = { catch: [`if (error.code === 'cancelled') throw error`], rethrow: ['throw error'], finally: [] }
       const handler = kind === 'finally' ? '} finally' : '} catch (error)'
       return ['try {', ...indented(block()), ...braces(handler, [undo, ...onward[kind]])]

@@ -24,29 +24,24 @@ const tools = {
   },
 }
 
-export const agent = defineWork(
-  'agent',
-  {
-    async chat(question: string): Promise<string> {
-      const messages: Message[] = [{ role: 'user', text: question }]
-      for (let turn = 1; turn <= turnsMax; turn++) {
-        const { text, call } = await step(`model ${turn}`, ({ signal }) => askModel(messages, signal), {
-          attempts: 5,
-          timeoutMs: 60_000,
-        })
-        if (call === undefined) return text
-        const isAllowed =
-          call.tool !== 'refund' || (await isApproved(`approval-${turn}`, `Refund order ${call.order}?`))
-        const outcome = isAllowed
-          ? await step(`tool ${turn}`, ({ key }) => tools[call.tool](call.order, key))
-          : 'The user declined.'
-        messages.push({ role: 'assistant', text }, { role: 'tool', text: outcome })
-      }
-      throw new Error(`The model has not finished in ${turnsMax} turns.`)
-    },
+export const agent = defineWork('agent', {
+  async chat(question: string): Promise<string> {
+    const messages: Message[] = [{ role: 'user', text: question }]
+    for (let turn = 1; turn <= turnsMax; turn++) {
+      const { text, call } = await step(`model ${turn}`, ({ signal }) => askModel(messages, signal), {
+        attempts: 5,
+        timeoutMs: 60_000,
+      })
+      if (call === undefined) return text
+      const isAllowed = call.tool !== 'refund' || (await isApproved(`approval-${turn}`, `Refund order ${call.order}?`))
+      const outcome = isAllowed
+        ? await step(`tool ${turn}`, ({ key }) => tools[call.tool](call.order, key))
+        : 'The user declined.'
+      messages.push({ role: 'assistant', text }, { role: 'tool', text: outcome })
+    }
+    throw new Error(`The model has not finished in ${turnsMax} turns.`)
   },
-  { cleanups: 'declared' },
-)
+})
 
 /** Each question has a message of its own, so that an answer which is sent twice does not approve the next one too. */
 async function isApproved(approval: string, question: string): Promise<boolean> {

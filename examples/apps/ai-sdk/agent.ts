@@ -28,40 +28,36 @@ const tools = {
   }),
 }
 
-export const agent = defineWork(
-  'agent',
-  {
-    async answer(chatId: string, questionId: string, messages: ChatMessage[]): Promise<string> {
-      let ending: Ending = { state: 'done' }
-      try {
-        const result = streamText({
-          model: durableModel(model),
-          messages: await modelMessagesOf(messages),
-          tools,
-          stopWhen: isStepCount(10),
-          abortSignal: step.signal,
-          maxRetries: 0, // The step has attempts.
-          onError: () => {}, // The loop below throws the error.
-        })
-        for await (const part of result.stream) if (part.type === 'error') throw part.error
-        return await result.text
-      } catch (error) {
-        ending = { state: 'failed', error: messageOf(error) }
-        throw error
-      } finally {
-        if (step.signal.aborted) ending = { state: 'stopped' }
-        await step.cleanup(() =>
-          step(
-            'save',
-            async ({ system }) => {
-              const answer = await endAnswer(system.runs.get(step.run.key), ending)
-              await openChat(system, chatId).save({ questionId, answer })
-            },
-            { attempts: 10, timeoutMs: 60_000 },
-          ),
-        )
-      }
-    },
+export const agent = defineWork('agent', {
+  async answer(chatId: string, questionId: string, messages: ChatMessage[]): Promise<string> {
+    let ending: Ending = { state: 'done' }
+    try {
+      const result = streamText({
+        model: durableModel(model),
+        messages: await modelMessagesOf(messages),
+        tools,
+        stopWhen: isStepCount(10),
+        abortSignal: step.signal,
+        maxRetries: 0, // The step has attempts.
+        onError: () => {}, // The loop below throws the error.
+      })
+      for await (const part of result.stream) if (part.type === 'error') throw part.error
+      return await result.text
+    } catch (error) {
+      ending = { state: 'failed', error: messageOf(error) }
+      throw error
+    } finally {
+      if (step.signal.aborted) ending = { state: 'stopped' }
+      await step.cleanup(() =>
+        step(
+          'save',
+          async ({ system }) => {
+            const answer = await endAnswer(system.runs.get(step.run.key), ending)
+            await openChat(system, chatId).save({ questionId, answer })
+          },
+          { attempts: 10, timeoutMs: 60_000 },
+        ),
+      )
+    }
   },
-  { cleanups: 'declared' },
-)
+})

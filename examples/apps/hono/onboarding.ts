@@ -14,33 +14,25 @@ export const Tenant = defineService(
   { state: z.object({ users: z.number().default(0) }) },
 )
 
-export const onboarding = defineWork(
-  'onboarding',
-  {
-    async onboard({ tenant, email }: z.infer<typeof SignUp>): Promise<'active' | 'refused' | 'expired'> {
-      const token = await step.createToken('webhook', { expiresInMs: 86_400_000 })
-      await step('ask', (context) => askVerifier(email, token, context), { attempts: 10, timeoutMs: 5_000 })
-      emit('asked')
-      try {
-        if (!(await step.waitForToken('verdict', token, Verdict)).isVerified) return 'refused'
-      } catch (error) {
-        if (isCardumenError(error, 'timed-out')) return 'expired'
-        throw error
-      }
-      emit('verified')
-      // With the step's key, the user counts once, however often the body runs.
-      await step(
-        'activate',
-        ({ system, key }) => system.open(Tenant, `/tenants/${tenant}`).addUser(undefined, { key }),
-        {
-          attempts: 10,
-        },
-      )
-      return 'active'
-    },
+export const onboarding = defineWork('onboarding', {
+  async onboard({ tenant, email }: z.infer<typeof SignUp>): Promise<'active' | 'refused' | 'expired'> {
+    const token = await step.createToken('webhook', { expiresInMs: 86_400_000 })
+    await step('ask', (context) => askVerifier(email, token, context), { attempts: 10, timeoutMs: 5_000 })
+    emit('asked')
+    try {
+      if (!(await step.waitForToken('verdict', token, Verdict)).isVerified) return 'refused'
+    } catch (error) {
+      if (isCardumenError(error, 'timed-out')) return 'expired'
+      throw error
+    }
+    emit('verified')
+    // With the step's key, the user counts once, however often the body runs.
+    await step('activate', ({ system, key }) => system.open(Tenant, `/tenants/${tenant}`).addUser(undefined, { key }), {
+      attempts: 10,
+    })
+    return 'active'
   },
-  { cleanups: 'declared' },
-)
+})
 
 async function askVerifier(
   email: string,

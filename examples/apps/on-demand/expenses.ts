@@ -41,7 +41,6 @@ export const expenses = defineWork(
   'expenses',
   { review, pay, remind, closeDay },
   {
-    cleanups: 'declared',
     defaults: { steps: { attempts: 5 }, functions: { review: { fromArguments: { key: 'expense-{0.id}' } } } },
   },
 )

@@ -17,6 +17,9 @@ export async function undoProblems(system: System): Promise<Problem[]> {
     const [oldest] = sample.sort((left, right) => (left.endedAtMs ?? Infinity) - (right.endedAtMs ?? Infinity))
     if (oldest?.owedUndos === undefined) return []
     const all = `cardumen work undos --function ${shellWord(functionName)}`
+    const isSkipped = oldest.owedUndos[0]?.reason === 'skipped'
+    // No advice names a skipped step, since only a person can tell whether it should run.
+    const retry = isSkipped ? [] : [`${all} --retry`]
     return problem('undos-owed', {
       subject: functionName,
       count,
@@ -24,7 +27,7 @@ export async function undoProblems(system: System): Promise<Problem[]> {
       sinceMs: oldest.endedAtMs,
       example: oldest.key,
       why: `${oldest.key}: ${oldest.owedUndos[0]?.message}`,
-      commands: [all, `${all} --retry`, `cardumen work undos --waive ${lastArgument(oldest.key)}`],
+      commands: [all, ...retry, `cardumen work undos --waive ${lastArgument(oldest.key)}`],
     })
   })
   return (await Promise.all(looks)).flat()

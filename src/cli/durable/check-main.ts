@@ -86,7 +86,7 @@ async function answerTo(question: Question): Promise<Answer> {
     const { run } = question
     const code = codes.get(question.code) as CheckedCode
     const hasSchemas = schemaOf(attempt(() => code.find(run.functionName))) !== undefined
-    return { finding: await dryRun(run, code), hasSchemas }
+    return { finding: await dryRun(run, code, true), hasSchemas }
   } catch (error) {
     return { finding: { verdict: 'stops', problem: messageOf(error) } }
   }

@@ -523,7 +523,7 @@ async function show(
   }
   if (run.owingChild !== undefined) note(undoAdviceFor(run.owingChild))
   else if (isStuck(run)) note(adviceFor(run, run.key))
-  if (run.owedUndos !== undefined) note(undoAdviceFor(run.key))
+  if (run.owedUndos !== undefined) note(undoAdviceFor(run.key, run.owedUndos))
 }
 
 /** A run that has ended is not stuck, even if it has a `problem`, which then describes what it left behind. */

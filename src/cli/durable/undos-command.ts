@@ -29,6 +29,7 @@ interface Result {
 }
 
 const waitMsDefault = 30_000
+const skippedInBulkText = 'A step that a cancellation has skipped runs only with the key of its run and --step.'
 const inputs = [
   argument('[key]', 'the key of one run'),
   option('--function <name>', 'only runs of this function'),
@@ -47,11 +48,12 @@ export const undosCommand = defineCommand({
   name: 'undos',
   summary: 'list, retry and waive the undos that runs owe',
   description:
-    'Lists the steps that should have been undone, and were not.\n--retry and --waive apply to the run with the key, or to all that match the filters. The runs keep their outcomes.',
+    'Lists the steps that should have been undone, and were not, and those that a cancellation has skipped.\nA skipped step runs only with the key of its run and --step.\n--retry and --waive apply to the run with the key, or to all that match the filters. The runs keep their outcomes.',
   inputs,
   examples: [
     ['cardumen work undos', 'what is owed, and why'],
     ['cardumen work undos --step charge --retry', 'the bank is back: send the refunds again'],
+    ['cardumen work undos order-42 --step refund --retry', 'run a step that a cancellation has skipped'],
     ['cardumen work undos order-42 --step charge --waive', 'you have refunded it yourself'],
   ],
   exitCodes: '0 done, 1 the run does not exist or a change has not succeeded, 2 wrong usage, 3 there is no system.',
@@ -68,15 +70,19 @@ export const undosCommand = defineCommand({
       const rows = await rowsOf(system, run, options)
       if (rows.length > 0 || key !== undefined) owed.set(run.key, rows)
     }
-    if (options.retry ?? options.waive) return await changeAll(system, owed, options)
+    if (options.retry ?? options.waive) return await changeAll(system, owed, options, key !== undefined)
     return list([...owed.values()].flat(), options, key)
   },
 })
 
-export function undoAdviceFor(key: string): string {
+export function undoAdviceFor(key: string, undos: readonly OwedUndo[] = []): string {
+  const hasSkipped = undos.some(({ reason }) => reason === 'skipped')
   return [
     '\nTo settle the undos that a run owes:',
     `fix the cause, and run them again: cardumen work undos --retry ${lastArgument(key)}`,
+    ...(hasSkipped
+      ? [`or run a step that was skipped: cardumen work undos --step STEP --retry ${lastArgument(key)}`]
+      : []),
     `or undo the steps yourself, and then: cardumen work undos --waive ${lastArgument(key)}`,
   ].join('\n  ')
 }
@@ -110,12 +116,17 @@ function list(rows: readonly Row[], { json }: Options, key = 'KEY'): void {
   else if (rows.length === 0) note('No such undo is owed.')
   else {
     print(tableOf(columns, rows))
-    note(undoAdviceFor(key))
+    note(undoAdviceFor(key, rows))
   }
 }
 
 /** Stores every request before it waits for any, so a slow undo or an interruption holds up no other. */
-async function changeAll(system: System, owed: ReadonlyMap<string, readonly Row[]>, options: Options): Promise<number> {
+async function changeAll(
+  system: System,
+  owed: ReadonlyMap<string, readonly Row[]>,
+  options: Options,
+  hasKey: boolean,
+): Promise<number> {
   const keys = [...owed.keys()]
   if (keys.length === 0) list([], options)
   const calls = options.retry ? [...owed.values()].flat().filter(({ reason }) => reason === 'child') : []
@@ -124,7 +135,11 @@ async function changeAll(system: System, owed: ReadonlyMap<string, readonly Row[
   if (mayAsk(options)) await (calls.length > 0 ? confirm(question) : confirmMany(question, keys.length))
   const requested: (Result | undefined)[] = []
   for (const some of chunksOf(keys, changesAtOnce)) {
-    const requests = some.map((key) => request(system.runs, key, options).catch(noteIfUnreadable))
+    const requests = some.map(async (key): Promise<Result | undefined> => {
+      const isOnlySkipped = owed.get(key)?.every(({ reason }) => reason === 'skipped') === true
+      if (options.retry && !hasKey && isOnlySkipped) return { key, outcome: 'unchanged', message: skippedInBulkText }
+      return await request(system.runs, key, options).catch(noteIfUnreadable)
+    })
     requested.push(...(await Promise.all(requests)))
   }
   const untilMs = performance.now() + (options.timeout ?? waitMsDefault)

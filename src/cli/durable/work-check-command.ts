@@ -17,7 +17,7 @@ export const checkCommand = defineCommand({
   name: 'check',
   summary: 'find the runs and objects that new code would stop',
   description:
-    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.\nIt fails if it lacks the code of a run or a schedule. A class with the name of a work stands for that work.',
+    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt also finds the steps in catch and finally that a cancellation of these runs would skip.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.\nIt fails if it lacks the code of a run or a schedule. A class with the name of a work stands for that work.',
   inputs: [
     argument('[files...]', 'modules, and files that export works, their classes, or services of objects'),
     option('--provider <work=export>', 'make this work from this class or factory; may be repeated', repeated),
@@ -35,7 +35,7 @@ export const checkCommand = defineCommand({
     ['cardumen work check src/work.ts --skip billing', 'another application has the work billing'],
   ],
   exitCodes:
-    '0 all would continue, 1 something would stop or fail, or a run or schedule could not be checked, 2 wrong usage, 3 there is no system.',
+    '0 all would continue, 1 something would stop, fail or skip a step, or a run or schedule could not be checked, 2 wrong usage, 3 there is no system.',
   async run(options, files: string[]) {
     if (options.timeout <= 0) throw usageError('--timeout must be more than 0.')
     const providers = (options.provider ?? []).map(providerOf)
@@ -69,6 +69,11 @@ function providerOf(text: string): [name: string, exportName: string] {
   throw usageError(`--provider ${text} is not valid: give a work and an export, such as orders=OrdersService.`)
 }
 
+/** An object opens in spite of a doubt, but a run does not continue. */
+function isHarmless({ verdict, isOnlyForNewRuns }: Incompatibility, kind: Checked['kind']): boolean {
+  return isOnlyForNewRuns === true || (verdict === 'unsure' && kind === 'object')
+}
+
 /** Keeps counts and a few examples, however many runs there are. */
 class Report {
   readonly #isJson: boolean
@@ -79,6 +84,7 @@ class Report {
     stops: 0,
     fails: 0,
     unsure: 0,
+    owes: 0,
     pinned: 0,
     skipped: 0,
     unchecked: 0,
@@ -112,8 +118,7 @@ class Report {
     }
     if (typeof outcome === 'string') return
     this.#counts[outcome.verdict]++
-    // An object opens in spite of a doubt, but a run does not continue.
-    this.#hasFailed ||= outcome.verdict !== 'unsure' || kind !== 'object'
+    this.#hasFailed ||= !isHarmless(outcome, kind)
     if (this.#isJson) {
       print(JSON.stringify({ kind, key, code, ...outcome }))
       return await outputDrained()
@@ -127,13 +132,14 @@ class Report {
 
   /** Returns the exit code. */
   end(): number {
-    const { stops, fails, unsure, pinned, unchecked } = this.#counts
+    const { stops, fails, unsure, owes, pinned, unchecked } = this.#counts
     if (this.#isJson) print(JSON.stringify({ kind: 'summary', ...this.#counts }))
     else {
-      for (const { verdict, kind, code, count, keys, problem } of this.#groups.values()) {
+      for (const group of this.#groups.values()) {
+        const { verdict, kind, code, count, keys, problem } = group
         const names = keys.join(', ') + (count > keys.length ? ` and ${count - keys.length} more` : '')
         print(
-          `${styled(verdict === 'unsure' && kind === 'object' ? 'yellow' : 'red', verdict)}: ${counted(count, kind)}${code && ` of ${oneLine(code)}`}: ${oneLine(names)}`,
+          `${styled(isHarmless(group, kind) ? 'yellow' : 'red', verdict)}: ${counted(count, kind)}${code && ` of ${oneLine(code)}`}: ${oneLine(names)}`,
         )
         print(`  ${oneLine(hiddenFields().inText(problem))}`)
       }
@@ -142,6 +148,7 @@ class Report {
         stops > 0 && `${stops} would stop`,
         fails > 0 && `${fails} would fail`,
         unsure > 0 && `${unsure} may not continue`,
+        owes > 0 && `${owes} with steps that a cancellation skips`,
         unchecked > 0 && `${unchecked} more could not be checked`,
       ]
       print(`Checked ${this.#checkedText()}: ${parts.filter(Boolean).join(', ') || 'nothing would stop'}.`)

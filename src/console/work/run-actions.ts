@@ -43,7 +43,7 @@ export function exclusionsOf(action: RunAction['action'], include?: readonly Exc
 export function actorOf(
   { runs, internals }: System,
   given: RunAction,
-  unless: readonly Exclusion[] = [],
+  unless?: readonly Exclusion[],
 ): (key: string) => Promise<ChangeAnswer> {
   const { action, force = false, descendants = false, skipUnasked = false, name = '', json = '', occurrence } = given
   if (action === 'retry' || action === 'cancel')
@@ -56,7 +56,7 @@ export function actorOf(
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork')
     return async (key) =>
-      (await internals.runs.previewExclusion(key, unless)) ??
+      (await internals.runs.previewExclusion(key, unless ?? [])) ??
       (await runs.get(key).fork(name, { occurrence, force })).key
   const value = valueOf(json)
   return (key) =>

@@ -56,7 +56,8 @@ export type Moment = 'began' | 'ended' | 'aborted'
 export type Work<Input extends Task = Task> = (task: Input) => Promise<Values>
 
 interface Surroundings<Input extends Task> {
-  readonly step: Step
+  /** Inside of `step.cleanup`, it gives the `step` of that cleanup. */
+  readonly durableStep: () => Step
   /** The exported function, for children. */
   readonly work: Work<Input>
   readonly clock: Clock
@@ -81,7 +82,8 @@ export function drawTask(run: string, random: Random): Task {
 }
 
 export async function perform<Input extends Task>(task: Input, surroundings: Surroundings<Input>): Promise<Values> {
-  const { step, work, clock, random, witness } = surroundings
+  const { durableStep, work, clock, random, witness } = surroundings
+  let step = durableStep()
   const { run } = task
   const known: Record<string, string> = { ...task.known }
 
@@ -160,9 +162,12 @@ export async function perform<Input extends Task>(task: Input, surroundings: Sur
     await act('last')
   } catch (error) {
     if (!isCardumenError(error, 'cancelled')) throw error
-    await act('undo')
-    await step.sleep('settle', 100)
-    await act('undone')
+    await step.cleanup(async () => {
+      step = durableStep()
+      await act('undo')
+      await step.sleep('settle', 100)
+      await act('undone')
+    })
     throw error
   }
   for (const label of afterwards) act(label).catch(() => undefined)

@@ -87,7 +87,7 @@ class DurableRun extends SystemRun {
       const isMember = this.systems().every((each) => each.members().some(({ address }) => address === process))
       this.#sightings.push({ ...body, moment, process, isMember })
     }
-    const work: Work = (task) => perform(task, { step: durableStep(), work, clock, random, witness })
+    const work: Work = (task) => perform(task, { durableStep, work, clock, random, witness })
     return { work }
   }
 

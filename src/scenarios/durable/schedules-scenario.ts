@@ -98,7 +98,7 @@ class SchedulesRun extends SystemRun {
         await step('end', onEnd)
       } catch (error) {
         // A cancellation can also hit the last step before it begins, so a `finally` would not do.
-        await step('clean up', onEnd)
+        await step.cleanup(() => durableStep()('clean up', onEnd))
         throw error
       }
     }

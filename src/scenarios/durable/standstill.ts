@@ -43,7 +43,7 @@ function workModule({ durableStep }: ModuleSurroundings) {
     try {
       await step.sleep('nap', 3_600_000)
     } finally {
-      await step.sleep('rest', 1_500)
+      await step.cleanup(() => durableStep().sleep('rest', 1_500))
     }
   }
   return { echo, nest, undo }

@@ -154,6 +154,8 @@ export interface UnchangedRun {
     | 'not-pinned'
     | 'nothing-owed'
     | 'cannot-undo'
+    | 'not-named'
+    | 'late-handler'
   /** The reason as text for people. */
   readonly message: string
   /** Whether the option `force` overrides this reason. */
@@ -168,7 +170,7 @@ export interface RunChangeOptions extends RunCallOptions {
 
 /** The options of `Queue.retryFailed`. */
 export interface RetryFailedOptions extends RunChangeOptions {
-  /** Leaves out the jobs that were cancelled or forked, as `RunHandle.retry` does. Default: none is left out. */
+  /** Leaves out the jobs that were cancelled or forked, as `RunHandle.retry` does. Default: both are left out. */
   readonly unless?: readonly Exclusion[] | undefined
   /** Gives each job a new deadline, counted from its retry. */
   readonly deadlineMs?: number | undefined
@@ -184,25 +186,28 @@ export interface CancelOptions extends RunChangeOptions {
 
 /** The options of `RunHandle.retry`. */
 export interface RetryOptions extends RunChangeOptions {
-  /** Leaves the run alone if it, a parent that awaits it, or a child that it would call again was cancelled or forked. Default: neither. */
+  /**
+   * Leaves the run alone if it, a parent that awaits it, or a child that it would call again was cancelled or forked.
+   * Default: both, or only `forked` if the run itself has ended as cancelled. With `force`, neither.
+   */
   readonly unless?: readonly Exclusion[] | undefined
   /** Gives the run a new deadline, counted from now; Infinity removes it. Default: its deadline stays, unless that has passed. */
   readonly deadlineMs?: number | undefined
   /** Lets the code leave out steps that were recorded so far. */
   readonly skipUnasked?: boolean | undefined
-  /** Continues although steps have followed the failure, and may have undone earlier ones. */
+  /** Continues although steps have followed the failure, and may have undone earlier ones. Cancels a failure handler that has not ended. */
   readonly force?: boolean | undefined
 }
 
 /** The options of `RunHandle.retryUndos` and `RunHandle.waiveUndos`. */
 export interface OwedUndoOptions extends RunChangeOptions {
-  /** Only the undos of the steps with this name. Default: all that the run owes. */
+  /** Only the undos of the steps with this name. Default: all that the run owes. A skipped step runs only if this names it. */
   readonly step?: string | undefined
   /** Only one of the steps with that name, counted from 1. */
   readonly occurrence?: number | undefined
 }
 
-/** A step that should have been undone, and was not. */
+/** A step that should have been undone, and was not. Or the first of the steps that a cancellation has skipped, which stands for all. */
 export interface OwedUndo {
   readonly step: string
   /** Which of the steps with that name, counted from 1. */
@@ -210,8 +215,9 @@ export interface OwedUndo {
   /**
    * `failed`: the undo has used up its attempts. `not-run`: the run has ended without it. `unknown`: the step began, and
    * gave no result. `child`: it called a child that succeeded with undos. `continued`: it came before a `step.continueAs`.
+   * `skipped`: the function asked for it after a cancellation or deadline, outside of `step.cleanup`.
    */
-  readonly reason: 'failed' | 'not-run' | 'unknown' | 'child' | 'continued'
+  readonly reason: 'failed' | 'not-run' | 'unknown' | 'child' | 'continued' | 'skipped'
   /** The reason as text for people, with the undo's error. */
   readonly message: string
 }

@@ -37,7 +37,7 @@ import {
   refusedAnswer,
   thrownAnswer,
 } from '../../platform/job-replies.ts'
-import { type Step, withSystem } from '../../services/durable/replay/step.ts'
+import { calledStepIfAny, type Step, withSystem } from '../../services/durable/replay/step.ts'
 import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
 import { PartClock } from './part-clock.ts'
 import { listed, registeredUnder } from './registered.ts'
@@ -136,7 +136,7 @@ export class VirtualWorker implements JobWorker {
         return (progress) => job?.report(progress)
       },
       durableStep: () => {
-        const step = this.#rehearsalStep ?? this.#current?.replayer?.step
+        const step = calledStepIfAny() ?? this.#rehearsalStep ?? this.#current?.replayer?.step
         if (step !== undefined) return step
         throw new CardumenError(
           'not-durable',

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
 import { step } from '../../../src/node/jobs/imported-step.ts'
-import type { RunHandle, StartOptions } from '../../../src/services/durable/run-types.ts'
+import type { RunChangeOptions, RunHandle, StartOptions } from '../../../src/services/durable/run-types.ts'
 import { defineWork } from '../../../src/services/durable/work/interface.ts'
+import { existingRun } from '../../../src/services/durable/runs/state/rows.ts'
+import { updateOf } from '../../../src/services/durable/runs/state/run-transactions.ts'
 import type { StepOptions } from '../../../src/services/durable/replay/step.ts'
 import { playOnHosts } from '../../../src/simulator/members/fixtures/on-hosts.ts'
 
@@ -16,13 +18,19 @@ interface Tools {
   /** A step that fails after 100 ms, the first time only. */
   flaky(this: void): Promise<unknown>
   wait(this: void): Promise<unknown>
+  /** A child that logs its name. */
+  child(this: void, name: string): Promise<unknown>
+  /** True after the event `deploy`. */
+  readonly isNewCode: boolean
 }
 
 interface Case {
   readonly main: (tools: Tools) => Promise<unknown>
   readonly options?: StartOptions
-  /** What happens to the run, one second apart. `retry` first waits for its end. */
-  readonly events?: readonly ('cancel' | 'retry' | 'crash')[]
+  /** What happens to the run, one second apart. A retry, and a function, first wait for its end. */
+  readonly events?: readonly ('cancel' | 'retry' | 'crash' | 'deploy' | ((run: RunHandle) => Promise<unknown>))[]
+  /** The step of the one item that it owes at last. */
+  readonly owes?: string
   /** The effects, and then the last state. */
   readonly log: string
   readonly problem?: RegExp
@@ -31,8 +39,11 @@ interface Case {
 
 const nothing = z.null()
 
-function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): void {
-  for (const [title, { main, options, events = [], log: expected, problem, error }] of Object.entries(cases))
+/** `older`: the run's row is as a release with plain cleanups has stored it. */
+type Mode = 'default' | 'declared' | 'older'
+
+function check(mode: Mode, cases: Record<string, Case>): void {
+  for (const [title, { main, options, events = [], log: expected, problem, error, owes }] of Object.entries(cases))
     it(title, () => {
       const log: string[] = []
       const keys = new Set<string>()
@@ -48,32 +59,45 @@ function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): v
           },
           more,
         )
-      const tools: Tools = {
+      const child = (name: string) => act(name)
+      const tools: Omit<Tools, 'isNewCode'> = {
+        child: (name) => step.call(name, child, name),
         act,
         book: (name, ms, more) => act(name, ms, { ...more, undo: (result: string) => log.push(`-${result}`) }),
         flaky: () => step('flaky', ({ system }) => system.sleep(100).then(() => assert.ok(failures++ > 0))),
         wait: () => step.receive('go', nothing),
       }
-      const work = defineWork('cases', { main: () => main(tools) }, { cleanups })
+      const cleanups = mode === 'declared' ? mode : undefined
+      const workOf = (isNewCode: boolean) =>
+        defineWork('cases', { main: () => main({ ...tools, isNewCode }), child }, { cleanups })
+      const work = workOf(false)
       const untilEnded = (run: RunHandle) => run.result({ timeoutMs: 90_000 }).catch(() => undefined)
       return playOnHosts(
         (world) =>
           world.on('m2', async (system) => {
-            await world.on('m1', (own) => own.serve(work))
             const run = await system
               .open(work)
               .main.with({ ...options })
               .start()
+            const { engine } = system.internals.member
+            if (mode === 'older')
+              await engine.transact(updateOf(await existingRun(engine, run.key), { skipsPlainSteps: undefined }))
+            const served = await world.on('m1', (own) => own.serve(work))
             for (const event of events) {
-              await (event === 'retry' ? untilEnded(run) : system.sleep(1_000))
-              if (event === 'crash') world.crash('m1')
-              else await run[event]()
+              await (event === 'retry' || typeof event === 'function' ? untilEnded(run) : system.sleep(1_000))
+              if (typeof event === 'function') await event(run)
+              else if (event === 'crash') world.crash('m1')
+              else if (event === 'deploy') {
+                await world.on('m1', async () => await served[Symbol.asyncDispose]())
+                await system.serve(workOf(true))
+              } else await run[event]()
             }
             if (events.includes('crash')) await world.on('m3', (own) => own.serve(work))
             await untilEnded(run)
             const description = await run.describe()
             assert.equal([...log, description.state].join(' '), expected)
             assert.match(description.problem ?? '', problem ?? /^$/)
+            assert.equal(description.owedUndos?.find(({ reason }) => reason === 'skipped')?.step, owes)
             if (error !== undefined) await assert.rejects(run.result(), { message: error })
           }),
         { members: events.includes('crash') ? 3 : 2, hosts: 2 },
@@ -84,9 +108,9 @@ function check(cleanups: 'declared' | undefined, cases: Record<string, Case>): v
 const ignore = (): void => undefined
 const attempts = { attempts: 3 }
 
-for (const cleanups of ['declared', undefined] as const) {
-  describe(`with cleanups ${cleanups}, a body that succeeds after its abort is not repeated`, () =>
-    check(cleanups, {
+for (const mode of ['default', 'older'] as const) {
+  describe(`in the ${mode} mode, a body that succeeds after its abort is not repeated`, () =>
+    check(mode, {
       'in step.all': {
         main: ({ act, flaky }) => step.all('both', { flaky, mail: () => act('mail', 2_000).then(() => act('next')) }),
         options: attempts,
@@ -118,8 +142,8 @@ for (const cleanups of ['declared', undefined] as const) {
       },
     }))
 
-  describe(`with cleanups ${cleanups}, undos`, () =>
-    check(cleanups, {
+  describe(`in the ${mode} mode, undos`, () =>
+    check(mode, {
       'run in reverse order, and a retry repeats their steps under new keys': {
         main: async ({ book, flaky }) => [await book('a'), await book('b'), await flaky()],
         events: ['retry'],
@@ -192,16 +216,35 @@ const alerting: Case['main'] = async ({ act, flaky }) => {
   })
 }
 
-describe('a work that declares its cleanups', () =>
+describe('a plain step in catch after a failure', () => {
+  check('default', {
+    'ends the attempts, and stops a retry': {
+      main: alerting,
+      options: attempts,
+      events: ['retry'],
+      log: 'load alert failed',
+    },
+  })
   check('declared', {
+    'costs nothing if the work declares its cleanups': { main: alerting, options: attempts, log: 'load alert done' },
+  })
+})
+
+describe('a work without options', () =>
+  check('default', {
     'begins nothing after a cancellation': {
       main: newsletter,
       events: ['cancel'],
       log: 'ana cancelled',
       problem: /skipped "eva"\./,
+      owes: 'eva',
     },
-    'begins nothing in a lost branch': { main: lostBranch, log: 'done', problem: /skipped "pay.card.charge"/ },
-    'keeps its attempts after a step in catch': { main: alerting, options: attempts, log: 'load alert done' },
+    'begins nothing in a lost branch': {
+      main: lostBranch,
+      log: 'done',
+      problem: /skipped "pay.card.charge"/,
+      owes: 'pay.card.charge',
+    },
     'gives a late result to a cleanup, which may sleep and race': {
       async main({ act, wait }) {
         const lock = await act('lock', 9_000)
@@ -261,8 +304,136 @@ describe('a work that declares its cleanups', () =>
     },
   }))
 
+const runs = (name?: string, occurrence?: number) => async (run: RunHandle) =>
+  assert.equal(await run.retryUndos({ step: name, occurrence }), true)
+const refuses =
+  (reason: string, act: (run: RunHandle, options: RunChangeOptions) => Promise<boolean>) => async (run: RunHandle) => {
+    const reasons: string[] = []
+    await act(run, { onUnchanged: (unchanged) => reasons.push(unchanged.reason) })
+    assert.deepEqual(reasons, [reason])
+  }
+const refunding: Case['main'] = async ({ act, wait, isNewCode }) => {
+  await act('charge')
+  try {
+    await wait()
+  } catch (error) {
+    await (isNewCode ? step.cleanup(() => act('refund')) : act('refund'))
+    throw error
+  }
+}
+const mailing: Case['main'] = async ({ act, wait }) => {
+  await wait().catch(ignore)
+  for (let count = 0; count < 1_500; count++) await act('mail').catch(ignore)
+  await act('report')
+}
+
+describe('the steps that a run owes', () =>
+  check('default', {
+    'run only by name, and then stop a retry': {
+      main: refunding,
+      events: [
+        'cancel',
+        refuses('not-named', (run, options) => run.retryUndos(options)),
+        runs('refund'),
+        refuses('cleaned-up', (run, options) => run.retry(options)),
+        (run) => assert.rejects(run.fork('go'), /the skipped step "refund" may have undone/),
+      ],
+      log: 'charge refund cancelled',
+    },
+    'stop a retry after their waiver': {
+      main: refunding,
+      events: ['cancel', (run) => run.waiveUndos(), refuses('cleaned-up', (run, options) => run.retry(options))],
+      log: 'charge cancelled',
+    },
+    'are no longer owed after a retry': {
+      main: refunding,
+      events: ['cancel', 'retry', (run) => run.send('go', null)],
+      log: 'charge done',
+    },
+    'run also when new code has moved them into a cleanup': {
+      main: refunding,
+      events: ['cancel', 'deploy', runs('refund')],
+      log: 'charge refund cancelled',
+    },
+    'are one item, of which a request runs one step': {
+      main: mailing,
+      events: [
+        'cancel',
+        async (run) => assert.equal((await run.describe()).owedUndos?.length, 1),
+        refuses('not-named', (run, options) => run.retryUndos({ step: 'mail', ...options })),
+        runs('mail', 7),
+        runs('report'),
+      ],
+      log: 'mail report cancelled',
+      problem: /A cancellation skipped "mail", "mail" \(number 2\)/,
+      owes: 'mail',
+    },
+    'are waived together': { main: mailing, events: ['cancel', (run) => run.waiveUndos()], log: 'cancelled' },
+    'lead to the steps, children and cleanups that follow them': {
+      async main({ act, child, wait }) {
+        await wait().catch(ignore)
+        const receipt = await act('find')
+        await child(`refund-${String(receipt)}`)
+        await step.cleanup(() => act('close'))
+      },
+      events: ['cancel', runs('find'), runs('refund-find'), runs('close')],
+      log: 'find refund-find close cancelled',
+    },
+    'stay owed if they fail': {
+      main: ({ flaky, wait }) => wait().catch(flaky),
+      events: ['cancel', runs('flaky')],
+      log: 'cancelled',
+      problem: /was then run, and has failed/,
+      owes: 'flaky',
+    },
+    'include those of a lost branch': { main: lostBranch, events: [runs('pay.card.charge')], log: 'charge done' },
+  }))
+
+const trial: Case['main'] = async ({ act, book, wait, isNewCode }) => {
+  if (isNewCode) await act('welcome')
+  await book('open')
+  try {
+    await wait()
+  } finally {
+    await step.cleanup(() => step.sleep('replay', 100).then(() => act('close')))
+  }
+}
+
+describe('a step that a deployment has added', () =>
+  check('default', {
+    'is not begun by a cancellation, which still cleans up': {
+      main: trial,
+      events: ['deploy', 'cancel'],
+      log: 'open close -open cancelled',
+    },
+    'is not begun by a deadline': {
+      main: trial,
+      options: { deadlineMs: 5_000 },
+      events: ['deploy'],
+      log: 'open close -open failed',
+    },
+    'runs in a retry': {
+      async main({ act, wait, isNewCode }) {
+        if (isNewCode) await act('welcome')
+        await act('open')
+        await wait()
+      },
+      events: ['deploy', 'cancel', 'retry', (run) => run.send('go', null)],
+      log: 'open welcome done',
+    },
+    'gives no invented result to a cleanup': {
+      async main({ act, wait, isNewCode }) {
+        const lease = isNewCode ? await act('lease') : undefined
+        await wait().finally(() => step.cleanup(() => step('release', () => JSON.stringify({ lease }))))
+      },
+      events: ['deploy', 'cancel'],
+      log: 'cancelled',
+      error: /failed at step "release": The step "lease" was added/,
+    },
+  }))
+
 describe('a step that a cancellation skips', () =>
-  check('declared', {
+  check('default', {
     'is a problem after a deadline, also in a replay': {
       main: ({ act, wait }) =>
         wait()
@@ -271,6 +442,7 @@ describe('a step that a cancellation skips', () =>
       options: { deadlineMs: 1_000 },
       log: 'failed',
       problem: /^A cancellation skipped "refund"\./,
+      owes: 'refund',
     },
     'is a problem behind the ordinary steps that follow a late result': {
       main: ({ act }) =>
@@ -280,6 +452,7 @@ describe('a step that a cancellation skips', () =>
       events: ['cancel'],
       log: 'charge cancelled',
       problem: /^A cancellation skipped "refund"\./,
+      owes: 'refund',
       error: /The run did not begin "pack", "all.a.ship"\.$/,
     },
     'is only in the error if it may be ordinary work': {
@@ -314,16 +487,36 @@ async function listen({ act }: Tools): Promise<void> {
   await step.cleanup(() => step.sleep('replay', 100).then(() => act('tidy')))
 }
 
-describe('a work that declares nothing', () =>
-  check(undefined, {
-    'reports that its function went on': {
-      main: newsletter,
-      events: ['cancel'],
-      log: 'ana bea eva cancelled',
-      problem: /Its function caught its cancellation and went on with step "bea"/,
+describe('an older run', () =>
+  check('older', {
+    'executes a plain refund, which stops a retry': {
+      main: refunding,
+      events: ['cancel', refuses('cleaned-up', (run, options) => run.retry(options))],
+      log: 'charge refund cancelled',
     },
-    'reports that a branch went on': { main: lostBranch, log: 'charge done', problem: /branch "pay.card" caught/ },
-    'gets no attempt after a step in catch': { main: alerting, options: attempts, log: 'load alert failed' },
+    'executes a plain refund at its deadline, which stops a retry': {
+      main: refunding,
+      options: { deadlineMs: 1_000 },
+      events: [refuses('cleaned-up', (run, options) => run.retry(options))],
+      log: 'charge refund failed',
+    },
+    'executes the finally of a body that has succeeded late': {
+      main: ({ act }) =>
+        act('work', 2_000)
+          .then(() => act('next'))
+          .finally(() => act('unlock')),
+      events: ['cancel'],
+      log: 'work unlock cancelled',
+    },
+    'executes the catch of a lost branch': { main: lostBranch, log: 'charge done' },
+    'is ended in a loop that swallows its cancellation': {
+      async main({ wait }) {
+        for (;;) await wait().catch(ignore)
+      },
+      events: ['cancel'],
+      log: 'cancelled',
+      error: /had taken up step.receive "go"/,
+    },
     'repeats a body that has returned because of its signal': {
       async main({ act }) {
         const last = await step(

@@ -134,7 +134,7 @@ describe('a step that has begun', () => {
           try {
             await Promise.all([book('b'), book('c')])
           } finally {
-            await step('cancel', () => undo(id))
+            await step.cleanup(() => step('cancel', () => undo(id)))
           }
         },
       }),
@@ -145,8 +145,8 @@ describe('a step that has begun', () => {
 
 describe('a late result', () => {
   for (const cleansUp of [false, true])
-    it(`${cleansUp ? 'does not replace the cleanup of' : 'reaches'} its branch while a body outside of the scope runs`, async () => {
-      const run = await finished((work) => {
+    it(`${cleansUp ? 'does not replace the plain cleanup of' : 'reaches'} its branch while a body outside of the scope runs`, async () => {
+      const run = new VirtualRun((work) => {
         const ids: number[] = []
         async function hotel(): Promise<void> {
           try {
@@ -160,7 +160,7 @@ describe('a late result', () => {
           step.all('s', { hotel, ship }).catch(() => step.map('cancel', ids, undo)),
         ])
       })
-      assert.equal((await run.finish())?.kind, 'done')
+      for (const _ of [1, 2]) assert.equal((await run.finish({ hasPlainCleanups: true }))?.kind, 'done')
       assert.deepEqual(log, [cleansUp ? 'run/s.hotel.cancel' : '-7', 'run/outside'])
     })
 

@@ -56,7 +56,7 @@ describe('a branch that loses', () => {
     const buy = () =>
       pause(200)
         .then(() => note('charge'))
-        .finally(() => note('release'))
+        .finally(() => step.cleanup(() => note('release')))
     await testRun(() => step.race('order', { buy, other: () => note('win') }).then(late)).result()
     assert.deepEqual(log, ['win', 'release'])
   })

@@ -15,6 +15,7 @@ describe('the rules of a run', () => {
   beforeEach(() => void (log = []))
 
   const note = (name: string): Promise<string> => step(name, () => (log.push(name), name))
+  const tidy = (name: string): Promise<string> => step.cleanup(() => note(name))
   const fail = (name: string): Promise<never> => step(name, () => Promise.reject(new Error(`${name} has failed`)))
   const wait = (name: string): Promise<boolean> => step.receive(name, z.boolean())
   const message = (name: string) => ({ kind: 'message', id: name, name, atMs: 0, value: encode(true) }) as const
@@ -30,8 +31,7 @@ describe('the rules of a run', () => {
 
   describe('an undo begins', () => {
     const cases: Record<string, [Main, string[]]> = {
-      'after the body that has timed out': [(work) => slow(work, 'book', 900, 100), ['book, aborted', 'undo']],
-      'without that body after its grace': [(work) => slow(work, 'book', 9_000, 100), ['undo']],
+      'without a body that has timed out, after its grace': [(work) => slow(work, 'book', 9_000, 100), ['undo']],
       'after a sibling that ends in its grace': [
         (work) => Promise.all([slow(work, 'book', 900), fail('car')]),
         ['book', 'undo'],
@@ -63,7 +63,7 @@ describe('the rules of a run', () => {
       'after the other branches of step.all have cleaned up': [
         (work) =>
           step.all('trip', {
-            hotel: () => slow(work, 'book', 900).finally(() => note('release')),
+            hotel: () => slow(work, 'book', 900).finally(() => tidy('release')),
             car: () => step.sleep('think', 10).then(() => fail('car')),
           }),
         ['book, aborted', 'release', 'undo'],
@@ -197,7 +197,9 @@ describe('the rules of a run', () => {
 
     it('cancel the child of a loser, and wait for its cleanup', async () => {
       const child = () =>
-        wait('never').finally(() => step.sleep('slowly', 100).then(() => note('child has cleaned up')))
+        wait('never').finally(() =>
+          step.cleanup(() => step.sleep('slowly', 100).then(() => note('child has cleaned up'))),
+        )
       const parent = () =>
         step
           .race('first', { child: () => step.call('part', child), late: () => step.sleep('limit', 50) })
@@ -226,30 +228,23 @@ describe('the rules of a run', () => {
       await run.skip(100)
       run.send('outside', true)
       assert.deepEqual([await run.result(), log], ['winner', ['winner']])
-      assert.match(run.problem ?? '', /branch was left at "first.deaf.never", "first.outside.too late"/)
+      assert.match(run.problem ?? '', /The branch "first.deaf" was cancelled .* The branch "first.outside"/)
     })
 
-    it('run a cleanup whose name differs from the cancelled step only in a number', async () => {
-      const loser = () => wait('slot 1').finally(() => note('slot 2'))
-      const run = testRun(() => step.race('first', { loser, late: () => step.sleep('limit', 50) }))
-      await run.result()
-      assert.deepEqual([log, run.problem], [['slot 2'], undefined])
-    })
-
-    it('report a branch that was left also if the run fails or misses its deadline', async () => {
+    it('report a skipped step of a branch also if the run fails or misses its deadline', async () => {
       const a = () => wait('slot').finally(() => note('slot'))
       const b = () => step.sleep('later', 50).then(() => fail('b'))
       for (const deadlineMs of [10, Infinity]) {
         const run = testRun(() => step.all('both', { a, b }), [], { deadlineMs })
         await assert.rejects(run.result())
-        assert.match(run.problem ?? '', /branch was left at "both.a.slot"/)
+        assert.match(run.problem ?? '', /skipped "both.a.slot"/)
       }
     })
 
     it('let every branch clean up when the run is cancelled', async () => {
-      const branch = (name: string) => () => wait(name).finally(() => note(`undo ${name}`))
+      const branch = (name: string) => () => wait(name).finally(() => tidy(`undo ${name}`))
       const run = testRun(() =>
-        step.all('both', { a: () => wait('x'), b: branch('b'), c: branch('c') }).finally(() => note('end')),
+        step.all('both', { a: () => wait('x'), b: branch('b'), c: branch('c') }).finally(() => tidy('end')),
       )
       await run.cancel()
       await assert.rejects(run.result(), { code: 'cancelled' })
@@ -258,12 +253,10 @@ describe('the rules of a run', () => {
 
     const slowLoser = (): Promise<unknown> =>
       step.race('inner', {
-        loser: () => wait('never').finally(() => step.sleep('cleanup', 100)),
+        loser: () => wait('never').finally(() => step.cleanup(() => step.sleep('cleanup', 100))),
         winner: () => step.sleep('limit', 10),
       })
-    const deaf = async (): Promise<void> => {
-      for (;;) await wait('never').catch(() => undefined)
-    }
+    const deaf = (): Promise<unknown> => wait('never').catch(() => undefined)
     const interrupted: Record<string, () => Promise<unknown>> = {
       'while a loser cleans up': slowLoser,
       'although their branch ignores it': () => step.all('one', { deaf }),
@@ -273,20 +266,20 @@ describe('the rules of a run', () => {
         const main = () =>
           scope()
             .then(() => note('ship'))
-            .finally(() => note('undo'))
+            .finally(() => tidy('undo'))
         await assert.rejects(testRun(main, [], { deadlineMs: 50 }).result(), { message: /its deadline\.$/ })
         await testRun(() => step.race('outer', { main, late: () => step.sleep('limit', 50) })).result()
         assert.deepEqual(log, ['undo', 'undo'])
       })
 
     it('let a branch clean up that awaited a cancelled step outside of it', async () => {
-      const main = (outside = wait('never')) => step.all('one', { a: () => outside.finally(() => note('undo')) })
+      const main = (outside = wait('never')) => step.all('one', { a: () => outside.finally(() => tidy('undo')) })
       await assert.rejects(testRun(main, [], { deadlineMs: 50 }).result(), { code: 'timed-out' })
       assert.deepEqual(log, ['undo'])
     })
 
     it('report the failed cleanup of a branch', async () => {
-      const loser = () => wait('never').finally(() => fail('release'))
+      const loser = () => wait('never').finally(() => step.cleanup(() => fail('release')))
       const main = () => step.race('first', { loser, late: () => step.sleep('limit', 50) })
       const run = testRun(main)
       await run.result()
@@ -348,7 +341,7 @@ describe('the rules of a run', () => {
       const main = () =>
         note('a')
           .then(slowAtFirst)
-          .catch(() => note('undo'))
+          .catch(() => tidy('undo'))
       await testRun(main, [], { attempts: 2, attemptTimeoutMs: 100 }).result()
       assert.deepEqual(log.splice(0), ['a', 'b'])
       await assert.rejects(testRun(main, [], { attemptTimeoutMs: 100 }).result(), { code: 'timed-out' })
@@ -367,7 +360,7 @@ describe('the rules of a run', () => {
           b: () =>
             note('b')
               .then(() => wait('never'))
-              .finally(() => note('undo')),
+              .finally(() => tidy('undo')),
         }),
     }
     for (const [what, main] of Object.entries(unsound))

@@ -205,11 +205,13 @@ describe('a cancelled run', () => {
       Promise.all([
         step('long', (context) => work(100, seen.push(context)).then(() => effects.push('booked'))),
         step.call('part', exportedChild, 1),
-      ]).catch(async () => {
-        await step('undo', () => effects.push('unbooked'))
-        await step.sleep('settle', 10)
-        await step('tell', () => effects.push('told'))
-      }),
+      ]).catch(() =>
+        step.cleanup(async () => {
+          await step('undo', () => effects.push('unbooked'))
+          await step.sleep('settle', 10)
+          await step('tell', () => effects.push('told'))
+        }),
+      ),
     )
     await run.executeFor(0)
     run.execution?.cancel('cancelled')
@@ -224,11 +226,11 @@ describe('a cancelled run', () => {
     assert.deepEqual(effects, ['booked', 'unbooked', 'told'])
   })
 
-  it('ends, and says why, if it catches every error and goes round again', async () => {
+  it('ends, and says why, if it has plain cleanups, catches every error and goes round again', async () => {
     const run = new VirtualRun(async () => {
       for (let round = 1; ; round++) await step.sleep(`tick ${round}`, 10).catch(codeOf)
     })
-    const { message } = errorOf(await run.finish({ deadlineAtMs: 25 }))
+    const { message } = errorOf(await run.finish({ deadlineAtMs: 25, hasPlainCleanups: true }))
     assert.match(message, /missed its deadline. The run was ended at step.sleep "tick 4"/)
   })
 
@@ -241,7 +243,7 @@ describe('a cancelled run', () => {
     for (const [ending, cleanUp] of Object.entries(cleanups)) {
       const run = new VirtualRun(() =>
         step.receive('vote', z.number()).catch(async (error: unknown) => {
-          await cleanUp()
+          await step.cleanup<unknown>(cleanUp)
           throw error
         }),
       )
@@ -282,10 +284,14 @@ describe('a cancelled run', () => {
   it('ends without code that ignores its signal, unless a cleanup or a parent depends on that', async () => {
     const hang = () => step('long', never)
     for (const main of [hang, never]) {
-      assert.match(errorOf(await new VirtualRun(main).executeFor(6_000, { deadlineAtMs: 50 })).message, /still running/)
+      const hasPlainCleanups = main === hang
+      const end = await new VirtualRun(main).executeFor(6_000, { deadlineAtMs: 50, hasPlainCleanups })
+      assert.match(errorOf(end).message, /still running/)
       assert.equal(await new VirtualRun(main).executeFor(9_000, { deadlineAtMs: 50, isAwaited: true }), undefined)
     }
-    const run = new VirtualRun(() => hang().catch(() => step('undo', () => assert.fail('too early'))))
+    const run = new VirtualRun(() =>
+      hang().catch(() => step.cleanup(() => step('undo', () => assert.fail('too early')))),
+    )
     assert.equal(await run.executeFor(9_000, { deadlineAtMs: 50 }), undefined)
   })
 })

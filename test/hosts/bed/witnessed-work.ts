@@ -24,7 +24,7 @@ const own = `${hostname()}:${process.pid}`
 
 export function work(task: WitnessedTask): Promise<Values> {
   return perform(task, {
-    step,
+    durableStep: () => step,
     work,
     clock: hostClock,
     random,

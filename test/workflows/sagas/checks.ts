@@ -141,7 +141,7 @@ export class Checks {
       for (const { reason, message } of owedUndos) {
         const hasLostChild =
           reason === 'child' && (this.#saga.expires === true || this.#hasTaken('delete', 'deleteChildren'))
-        const needsWaiver = reason === 'unknown' || reason === 'continued' || hasLostChild
+        const needsWaiver = reason === 'unknown' || reason === 'continued' || reason === 'skipped' || hasLostChild
         this.#ledger.expect(needsWaiver, 'an operator can repeat an undo', `${key}: ${message}`)
       }
   }
@@ -227,8 +227,13 @@ export class Checks {
       'a run gets its attempts',
       summary,
     )
-    const isReported = this.#saga.isDeclared !== true && problem !== undefined
-    ledger.expect(late.length === 0 || isReported, 'a stop stays a stop', `${late.join()} began, and ${summary}`)
+    const hasSkipped =
+      problem?.includes('A cancellation skipped') === true &&
+      !this.#hasTaken('waiveUndos') &&
+      run.owingChild === undefined
+    const isOwed = run.owedUndos?.[0]?.reason === 'skipped'
+    ledger.expect(!hasSkipped || isOwed || hasPart(this.#saga, 'continueAs'), 'a skipped step is owed', summary)
+    ledger.expect(late.length === 0, 'a stop stays a stop', `${late.join()} began, and ${summary}`)
   }
 
   /** Whether a run has more attempts than failures, and nothing that may cost it the rest. */
@@ -260,7 +265,9 @@ export class Checks {
 /** Whether the run lists the effect's step among its owed undos, or the call of a child that contains the step. */
 function names({ owedUndos = [] }: RunSummary, { label }: Effect): boolean {
   // Without the names of its branches, a step's name is its label.
-  return owedUndos.some(({ step }) => label.startsWith(step.slice(step.lastIndexOf('s'))))
+  return owedUndos.some(
+    ({ step, reason }) => reason !== 'skipped' && label.startsWith(step.slice(step.lastIndexOf('s'))),
+  )
 }
 
 function isChild(runKey: string): boolean {

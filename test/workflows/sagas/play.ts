@@ -208,7 +208,12 @@ class Simulation {
 
   async #retryUndos(run: RunHandle): Promise<void> {
     this.#ledger.isRepaired = true
-    await run.retryUndos()
+    let reason = ''
+    await run.retryUndos({ onUnchanged: (unchanged) => (reason = unchanged.reason) })
+    if (reason !== 'not-named') return
+    // No generated step undoes the work of a child.
+    const call = (await run.describe()).owedUndos?.find((undo) => undo.reason === 'child')
+    if (call !== undefined) await run.retryUndos({ step: call.step })
   }
 
   async #fork(run: RunHandle, stepsBack: number): Promise<void> {

@@ -24,7 +24,7 @@ export class AppModule implements OnApplicationBootstrap, OnModuleDestroy, OnApp
 
   /** Runs from before a restart continue at once, so the other providers must be ready by now. */
   async onApplicationBootstrap(): Promise<void> {
-    this.served = await this.system.serve(defineWork('orders', this.orders, { cleanups: 'declared' }))
+    this.served = await this.system.serve(defineWork('orders', this.orders))
     void this.system.ended.then((ending) => {
       if (ending === 'left') return
       console.error(`This server is no longer a member of its system (${ending}), and must be restarted.`)

@@ -10,7 +10,7 @@ it('tries a failed charge again with the same key, and ships', async () => {
     .fn<PaymentsService['charge']>()
     .mockRejectedValueOnce(new Error('The provider is busy.'))
     .mockResolvedValue('a mock receipt')
-  const orders = defineWork('orders', new OrdersService({ charge }), { cleanups: 'declared' })
+  const orders = defineWork('orders', new OrdersService({ charge }))
 
   const run = testRun(orders.order, ['tea'])
   run.send('packed', true)

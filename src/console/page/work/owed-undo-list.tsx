@@ -28,6 +28,7 @@ const t = words(
       unknown: 'The step may have taken effect',
       child: 'A child run has steps to undo',
       continued: 'The step came before a continuation',
+      skipped: 'A cancellation has skipped the step',
     },
   },
   {
@@ -48,6 +49,7 @@ const t = words(
       unknown: 'El paso pudo surtir efecto',
       child: 'Una ejecución hija tiene pasos por deshacer',
       continued: 'El paso es anterior a una continuación',
+      skipped: 'Una cancelación omitió el paso',
     },
   },
 )

@@ -55,6 +55,8 @@ const t = words(
       'not-pinned': 'The run is done, or has no pin',
       'nothing-owed': 'The run owes no such undo',
       'cannot-undo': 'The undo cannot be run: undo the step yourself, and waive it',
+      'not-named': 'A skipped step, or the undo of a child, runs only from its own row on the page of the run',
+      'late-handler': 'A failure handler could overwrite the success of its run',
       'not-ended': 'The run or one of its children has not ended: cancel that first',
       'owes-undos': 'The run or one of its children owes undos: settle them, or waive them with the deletion',
       unreadable: 'The run or one of its children cannot be read',
@@ -103,6 +105,9 @@ const t = words(
       'not-pinned': 'La ejecución ha terminado, o no está fijada',
       'nothing-owed': 'La ejecución no tiene pendiente esa compensación',
       'cannot-undo': 'La compensación no se puede ejecutar: deshaga el paso por su cuenta y descártela',
+      'not-named':
+        'Un paso omitido, o la compensación de una hija, solo se ejecuta desde su fila en la página de la ejecución',
+      'late-handler': 'Un manejador de fallos podría sobrescribir el éxito de su ejecución',
       'not-ended': 'La ejecución o una hija no ha terminado: cancélela primero',
       'owes-undos': 'La ejecución o una hija tiene compensaciones pendientes: resuélvalas, o descártelas al eliminar',
       unreadable: 'La ejecución o una hija no se puede leer',

@@ -60,8 +60,6 @@ export interface Failure {
 export interface Cancellation {
   /** How many steps the function had asked for when it was cancelled. */
   readonly from: number
-  /** Greater than `from` if the function has swallowed the cancellation, and gone on with ordinary work. */
-  readonly until: number
   /** The steps of `step.cleanup` since then. */
   readonly cleanups: readonly Pick<AskedStep, 'identity' | 'isOnce'>[]
   /** The first step with an effect since then. */

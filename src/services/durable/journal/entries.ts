@@ -28,7 +28,7 @@ export function isNote<Note extends UndoNote>(
   return entry.kind === 'undo' && entry.note === note
 }
 
-/** False for notes, and for the undos that an operator has asked for. Both may follow the end of the function. */
+/** False for notes, and for the undos and skipped steps that an operator has asked for. Both may follow the end of the function. */
 export function isOfFunction(entry: EntryWith): boolean {
   return entry.kind !== 'undo' && !('isRequested' in entry)
 }

@@ -29,7 +29,7 @@ import {
 } from './dependencies.ts'
 import { type EntryWith, hasEffect, identityOf, idOf, isNote } from './entries.ts'
 import type { Recorded } from './retried-records.ts'
-import { type Fate, type Objection, rulingOn, verdictOf } from './objection-rules.ts'
+import { type Fate, type Objection, verdictOf } from './objection-rules.ts'
 import type { JournalView, ReachedChild } from './journal-view.ts'
 
 interface NextAttempt {
@@ -49,21 +49,18 @@ export interface Continuation {
   readonly voided: readonly StepIdentity[]
   /** Those of `voided` that need a new key although they have no result. */
   readonly renewed: readonly StepIdentity[]
-  /** The steps after a swallowed cancellation that are obstacles only if the retry asks for them. */
-  readonly stale: readonly StepIdentity[]
 }
 
 type StoredEnd = RetryVerdict & Pick<Outcome, 'kind'>
 
-const cancellationEvents = { cancelled: 'cancellation', 'timed-out': 'deadline' } as const
-const nothingRepeated = { undone: [], voided: [], renewed: [], stale: [] } as const
+const nothingRepeated = { undone: [], voided: [], renewed: [] } as const
 
 /**
  * Another attempt repeats the step whose error was thrown, and every other failure on which no later step depends. Steps
  * that do depend on the failure, as in a `catch` or `finally` block, may have undone the steps before it. If there are no
  * such earlier steps, the attempt begins afresh, and the cleanup may run again under new keys.
  *
- * If the work declares its cleanups, only the steps of `step.cleanup` count as such. Other successes are kept.
+ * If the function declares its cleanups, only the steps of `step.cleanup` count as such. Other successes are kept.
  */
 export function judgeFailure(failure: Failure): NextAttempt {
   const { cause, failures, successes, askedCount, isIndependent, areCleanupsDeclared } = failure
@@ -105,8 +102,8 @@ function objectionToRepeating(
 
 /** As after a failure, a `step.cleanup` may have undone any earlier effect. If a retry keeps none, the cleanup may run again. */
 export function judgeCancellation(cancellation: Cancellation, dependencies: Dependencies): Continuation {
-  const { from, until, cleanups } = cancellation
-  const afterUndos = judgeUndos(dependencies, from, until)
+  const { from, cleanups } = cancellation
+  const afterUndos = judgeUndos(dependencies, from)
   if (afterUndos.objection !== undefined) return afterUndos
   const cleanup = cleanups.find(({ identity }) => hasEffect(identity))
   if (cleanup !== undefined && dependencies.keepsEffectBefore({ number: from, branch: undefined }))
@@ -116,17 +113,17 @@ export function judgeCancellation(cancellation: Cancellation, dependencies: Depe
 }
 
 function objectionToResuming({ firstEffect, unresumableChild, isDeadline }: Cancellation): Objection | undefined {
-  if (firstEffect !== undefined) return objectionTo(firstEffect, isDeadline ? 'after-deadline' : 'after-cancellation')
-  return unresumableChild === undefined || isDeadline ? undefined : { reason: 'child', step: unresumableChild }
+  if (isDeadline) return undefined
+  if (firstEffect !== undefined) return objectionTo(firstEffect, 'cleaned-up')
+  return unresumableChild === undefined ? undefined : { reason: 'child', step: unresumableChild }
 }
 
 /**
  * An undone step runs again under a new key. The steps that the function asked for after its result are void. They begin
  * again too, unless one has an effect that stays, or may have, and is not repeatable.
- * @param from - how many steps the function had asked for before its failure.
- * @param until - the steps from this number on are reactions to the failure, which a retry does not ask for.
+ * @param from - how many steps the function had asked for before its failure. A retry does not ask for the later ones.
  */
-export function judgeUndos(dependencies: Dependencies, from: number, until: number = from): Continuation {
+export function judgeUndos(dependencies: Dependencies, from: number): Continuation {
   const { undos } = dependencies
   if (undos === undefined) return { ...nothingRepeated, objection: undefined }
   const undone = undoneSince(undos, from)
@@ -136,20 +133,18 @@ export function judgeUndos(dependencies: Dependencies, from: number, until: numb
   // A scope's undos may precede the failure in the journal, and a retry would then keep them.
   const voided = undone.flatMap(({ scope, step }) => (scope === undefined ? [] : step.identity))
   const renewed: StepIdentity[] = []
-  const stale: StepIdentity[] = []
   for (const follower of undos.followers.values()) {
     const { identity, number, isOnce } = follower.step
-    if (number >= until) break
+    if (number >= from) break
     const earlier = own.has(identity) ? undefined : undone.find((effect) => follows(follower.step, effect))
     if (earlier === undefined) continue
     const reason = reasonAgainstVoiding(follower, dependencies)
-    if (reason === undefined) {
-      if (!isOnce) voided.push(identity)
-      if (follower.isRepeatable && isUnknown(follower, dependencies)) renewed.push(identity)
-    } else if (number >= from && !isCleanupEffect(follower)) stale.push(identity)
-    else return { ...nothingRepeated, objection: { reason, step: identity.name, undone: earlier.step.identity.name } }
+    if (reason !== undefined)
+      return { ...nothingRepeated, objection: { reason, step: identity.name, undone: earlier.step.identity.name } }
+    if (!isOnce) voided.push(identity)
+    if (follower.isRepeatable && isUnknown(follower, dependencies)) renewed.push(identity)
   }
-  return { objection: undefined, undone: [...own], voided, renewed, stale }
+  return { objection: undefined, undone: [...own], voided, renewed }
 }
 
 /** The undos of one scope count all or none. With only some steps repeated, an undone branch could win its race. */
@@ -192,9 +187,10 @@ function isCleanupEffect({ step }: Follower): boolean {
   return step.isCleanup && hasEffect(step.identity)
 }
 
-/** What no replay has judged when an end is stored: a step was given up, or the run was ended in the middle of its undos. */
+/** What no replay has judged when an end is stored: a step was given up or run by hand, or the run was ended in the middle of its undos. */
 export function judgeEnd({ entries, ledger }: JournalView, isWithoutCode: boolean): Objection | undefined {
   if (ledger.givenUp !== undefined) return objectionTo(ledger.givenUp, 'given-up')
+  if (ledger.skips.settled !== undefined) return objectionTo(ledger.skips.settled, 'skipped')
   const last = entries.findLast((entry) => entry.kind !== 'undo' || entry.note === 'undoing')
   if (!isWithoutCode || last === undefined) return undefined
   if (last.kind === 'undo') return objectionTo(last, 'undoing')
@@ -212,8 +208,8 @@ export function judgeRetry(
 ): RetryVerdict | undefined {
   if (role === 'dropped') return undefined
   if (end.needsForce === true) return end
-  const unjudged = unjudgedCleanupIn(view)
-  if (rulingOn('retry', unjudged) === 'refuse') return verdictOf(unjudged)
+  const unjudged = unjudgedCleanupIn(view) ?? plainCleanupIn(view)
+  if (unjudged !== undefined) return verdictOf(unjudged)
   if (end.mayBeUndone !== true || role === 'needed') return undefined
   const isStrict = role === 'thrown' || end.kind === 'failed' || view.entries.some((entry) => 'undoes' in entry)
   return isStrict ? end : undefined
@@ -238,10 +234,22 @@ export function isCurable({ entries }: JournalView, { reason, step }: RetryObsta
   return own.length > 0 && !own.some((entry) => entry.kind === 'began' || 'hasUndo' in entry || isNote(entry, 'begun'))
 }
 
-/** What speaks against a retry that `judgeRetry` does not refuse. */
-export function doubtOfRetry(view: JournalView): Fate | undefined {
-  const cause = cancellationIn(view)
-  return cause && reactionTo(cause, view, lastingEffectAmong(view.records))
+/** A plain step that an older run has begun after its cancellation. It may have undone a kept step, or built on an undone one. */
+function plainCleanupIn(view: JournalView): Objection | undefined {
+  const cause = plainCancellationIn(view)
+  const reactions = cause === undefined ? [] : reactionsTo(cause, view)
+  const effect = lastingEffectAmong(view.records)
+  const keepsEffect = effect !== undefined && !reactions.includes(effect)
+  const hasUndone = view.sinceCancellation.some((entry) => 'undoes' in entry)
+  if (reactions[0] === undefined || !(keepsEffect || hasUndone)) return undefined
+  return { reason: 'after-failure', step: reactions[0].name }
+}
+
+/** Only older runs have a cancellation after which plain steps could begin. */
+function plainCancellationIn(view: JournalView): Recorded | undefined {
+  const [cancellation] = view.sinceCancellation
+  if (cancellation?.kind !== 'cancelled' || cancellation.awaits === 'all') return undefined
+  return view.records.findLast(({ entry }) => entry === cancellation)
 }
 
 const fatesOfNotes: Partial<Record<UndoNote, Omit<Fate, 'step'>>> = {
@@ -267,7 +275,8 @@ export function judgeFork(view: JournalView, end: StoredEnd | undefined, kept: r
     const fate = entry.kind === 'done' ? fates.get(id) : undefined
     if (fate !== undefined) lost.set(id, { ...fate, step: name })
   }
-  const [objection = cleanupAfter(kept, rest) ?? reactionAfter(view, end, kept)] = lost.values()
+  const [objection = cleanupAfter(kept, rest) ?? settledSkipIn(view, kept) ?? reactionAfter(view, end, kept)] =
+    lost.values()
   return { objection, lost: new Set(lost.keys()) }
 }
 
@@ -291,6 +300,14 @@ function cleanupAfter(kept: readonly Recorded[], rest: readonly EntryWith[]): Fa
   return { reason: 'cleanup', step: effect.name, clause }
 }
 
+function settledSkipIn({ ledger }: JournalView, kept: readonly Recorded[]): Fate | undefined {
+  const { settled } = ledger.skips
+  const effect = lastingEffectAmong(kept)
+  if (settled === undefined || effect === undefined) return undefined
+  const clause = `which the skipped step ${JSON.stringify(settled.name)} may have undone, since that was run or waived`
+  return { reason: 'skipped', step: effect.name, clause }
+}
+
 /** A step in `catch` or `finally` matters if the fork would repeat what has led there. */
 function reactionAfter(view: JournalView, end: StoredEnd | undefined, kept: readonly Recorded[]): Fate | undefined {
   const effect = lastingEffectAmong(kept)
@@ -300,14 +317,8 @@ function reactionAfter(view: JournalView, end: StoredEnd | undefined, kept: read
   // A replay has judged the failures that ended the run. Only the author knows what has followed a caught one.
   const thrown = end?.mayBeUndone === true ? failures.find(({ id }) => thrownIds.has(id)) : undefined
   const caught = failures.find(({ id, entry }) => !thrownIds.has(id) && isOwnFailure(entry))
-  return [cancellationIn(view), thrown, caught].map((cause) => cause && reactionTo(cause, view, effect)).find(Boolean)
-}
-
-/** Undefined if cleanups are declared, since no other step can then begin after a cancellation. */
-function cancellationIn(view: JournalView): Recorded | undefined {
-  const [cancellation] = view.sinceCancellation
-  if (cancellation?.kind !== 'cancelled' || cancellation.awaits === 'all') return undefined
-  return view.records.findLast(({ entry }) => entry === cancellation)
+  const causes = [plainCancellationIn(view), thrown, caught]
+  return causes.map((cause) => cause && reactionTo(cause, view, effect)).find(Boolean)
 }
 
 /** False for an undo, and for a step that was cancelled, such as the loser of a race. */
@@ -319,15 +330,18 @@ function isOwnFailure(entry: EntryWith): boolean {
 }
 
 /** Objects to keeping `effect` if the function has asked for an ordinary step after it learnt of `cause`. */
-function reactionTo(cause: Recorded, { records }: JournalView, effect: Recorded | undefined): Fate | undefined {
+function reactionTo(cause: Recorded, view: JournalView, effect: Recorded | undefined): Fate | undefined {
+  const reactions = reactionsTo(cause, view)
+  if (effect === undefined || reactions[0] === undefined || reactions.includes(effect)) return undefined
+  const event = cause.entry.kind === 'cancelled' ? 'cancellation or deadline' : 'failure'
+  const clause = `which step ${JSON.stringify(reactions[0].name)} may have undone after a ${event}`
+  return { reason: 'after-failure', step: effect.name, clause }
+}
+
+function reactionsTo(cause: Recorded, { records }: JournalView): Recorded[] {
   const later = records.slice(records.indexOf(cause))
   const laterIds = new Set(later.map(({ id }) => id))
-  const reactions = later.filter(({ entry }) => 'after' in entry && laterIds.has(entry.after) && isOrdinary(entry))
-  if (effect === undefined || reactions[0] === undefined || reactions.includes(effect)) return undefined
-  const { entry } = cause
-  const event = entry.kind === 'cancelled' ? cancellationEvents[entry.reason] : 'failure'
-  const clause = `which step ${JSON.stringify(reactions[0].name)} may have undone after a ${event}`
-  return { reason: `after-${event}`, step: effect.name, clause }
+  return later.filter(({ entry }) => 'after' in entry && laterIds.has(entry.after) && isOrdinary(entry))
 }
 
 /** Whether the step may have an effect, and is neither an undo nor inside `step.cleanup`. */

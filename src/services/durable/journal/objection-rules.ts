@@ -5,8 +5,8 @@
 import type { RetryObstacle, RetryVerdict } from '../../../platform/journal.ts'
 
 export type Action = 'attempt' | 'retry' | 'fork'
-/** `force` overrides the refusal of a retry or a fork. `warn` is for steps that may be harmless, such as an alert. */
-export type Ruling = 'accept' | 'warn' | 'refuse'
+/** `force` overrides the refusal of a retry or a fork. */
+export type Ruling = 'accept' | 'refuse'
 
 /** An action is left out if it cannot meet the situation. */
 export interface Rule extends Readonly<Partial<Record<Action, Ruling>>> {
@@ -21,12 +21,12 @@ const table = {
   call: { attempt: 'refuse', retry: 'accept', fork: 'accept' },
   /** A `step.cleanup` may have undone a step that would be kept. */
   cleanup: { attempt: 'refuse', retry: 'refuse', fork: 'refuse', storedAs: 'cleanup' },
-  /** In the default cleanup mode, another step has followed the failure, and may have done the same. */
-  'after-failure': { attempt: 'refuse', retry: 'refuse', fork: 'warn', storedAs: 'cleanup' },
-  /** In the default cleanup mode, such a step has followed a cancellation. */
-  'after-cancellation': { retry: 'warn', fork: 'warn', storedAs: 'cleanup' },
-  /** In the default cleanup mode, such a step has followed the run's deadline. */
-  'after-deadline': { retry: 'warn', fork: 'warn' },
+  /** A plain step has followed the failure, as in `catch`, and may have done the same. */
+  'after-failure': { attempt: 'refuse', retry: 'refuse', fork: 'refuse', storedAs: 'cleanup' },
+  /** A step that a cancellation had skipped was run or waived. */
+  skipped: { retry: 'refuse', fork: 'refuse', storedAs: 'skipped' },
+  /** A cancelled run has cleaned up, and keeps no earlier effect. */
+  'cleaned-up': { retry: 'accept', fork: 'accept', storedAs: 'cleanup' },
   /** A child that was cancelled with the run has cleaned up, or has failed by itself. */
   child: { retry: 'accept', fork: 'accept', storedAs: 'child' },
   /** A step would be kept although it was undone, or its branch owes that undo. */
@@ -45,8 +45,6 @@ const table = {
   overdue: { attempt: 'refuse', retry: 'refuse', storedAs: 'overdue' },
   /** An undone step had won a race. */
   fixed: { attempt: 'refuse', retry: 'refuse', storedAs: 'fixed' },
-  /** An earlier retry has stopped at a step that followed a caught cancellation and an undone step. */
-  stale: { retry: 'refuse', storedAs: 'stale' },
   /** The code that `retryUndos` has executed does not fit the records. */
   unasked: { retry: 'refuse', storedAs: 'unasked' },
 } satisfies Record<string, Rule>
@@ -92,17 +90,11 @@ export function obstacleText({ reason, step, undone }: RetryObstacle): string {
     overdue: `The step ${name} ignored its signal, and may have taken effect after its undo.`,
     fixed: `The undone step ${name} cannot run again, since it has won a race.`,
     'given-up': `The undo of step ${name} was waived, or has passed to another run.`,
+    skipped: `The step ${name}, which a cancellation had skipped, was run or waived.`,
     unasked: `The code that ran its undos did not ask for its step ${name}.`,
   }[reason]
 }
 
 export function cureText(step: string): string {
   return `If step ${JSON.stringify(step)} is safe to repeat under a new key, as a read is, give it the option repeatable: true, deploy that, and retry.`
-}
-
-export const warningCode = 'CARDUMEN_MAY_BE_UNDONE'
-
-export function warningText(key: string, { step, clause }: Fate): string {
-  const name = JSON.stringify(step)
-  return `The run ${JSON.stringify(key)} keeps the result of step ${name}, ${clause}. If so, cancel the run, and fork it at ${name}.`
 }

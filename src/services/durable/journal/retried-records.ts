@@ -85,6 +85,8 @@ export function recordsInForce(journal: readonly Entry[], events?: KeyEvents): R
   const voidedIds = new Set<string>()
   const renewedIds: string[] = []
   for (const [position, entry] of journal.entries()) {
+    // A skipped step that an operator has run is not a record of the function.
+    if ('isRequested' in entry && entry.undoes === undefined) continue
     if (entry.kind === 'child') events?.onCall(idOf(entry), entry)
     if ('isRequested' in entry && (entry.kind !== 'done' || replaceFailure(records, idOf(entry), entry.value))) continue
     if (entry.kind === 'undo') {

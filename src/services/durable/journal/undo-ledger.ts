@@ -2,6 +2,7 @@
 import type { Entry, StepIdentity, UndoNote } from '../../../platform/journal.ts'
 import { type EntryWith, identityOf, idOf } from './entries.ts'
 import { recordsInForce, sinceRetry } from './retried-records.ts'
+import { SkipLedger } from './skip-ledger.ts'
 
 export interface OpenUndo<Value = Uint8Array> {
   readonly id: string
@@ -35,12 +36,11 @@ export class UndoLedger<Value = Uint8Array> {
   readonly skipped = new Set<string>()
   /** The ids of the steps whose undo has begun again after an attempt that left no record, since the last retry. */
   readonly restarted = new Set<string>()
-  /** The ids of the steps that the retried function must not build on, until a retry is forced. */
-  readonly stale = new Set<string>()
+  /** The steps that a cancellation has skipped since the last retry. */
+  skips = new SkipLedger<Value>()
   /** A step whose undo was waived or passed on since the last retry, so that it may have been undone elsewhere. */
   givenUp: StepIdentity | undefined
   readonly #open = new Map<string, OpenUndo<Value>>()
-  readonly #staleAfterRetry: string[] = []
   readonly #undoing = new Set<string>()
   readonly #errors = new Map<string, Value>()
 
@@ -83,7 +83,8 @@ export class UndoLedger<Value = Uint8Array> {
   }
 
   add(entry: EntryWith<Value>): void {
-    if (entry.kind === 'retried') return this.#onRetried(entry.isForced === true)
+    if (entry.kind === 'retried') return this.#onRetried()
+    if (this.skips.add(entry)) return
     if ('undoes' in entry) this.#undoing.delete(entry.undoes)
     if (entry.kind === 'attempt' && entry.hasUndo === true && entry.isInDoubt !== true && entry.untilMs > 0)
       return this.#close(idOf(entry))
@@ -107,9 +108,8 @@ export class UndoLedger<Value = Uint8Array> {
     else this.#close(id)
   }
 
-  #onRetried(isForced: boolean): void {
-    for (const id of this.#staleAfterRetry.splice(0)) this.stale.add(id)
-    if (isForced) this.stale.clear()
+  #onRetried(): void {
+    this.skips = new SkipLedger()
     this.requested.clear()
     this.restarted.clear()
     this.givenUp = undefined
@@ -132,8 +132,9 @@ export class UndoLedger<Value = Uint8Array> {
         this.doubtful.delete(id)
         return this.#close(id)
       case 'stale':
-        this.#staleAfterRetry.push(id)
-        return
+      case 'skipped':
+      case 'chosen':
+      case 'forgone':
       case 'voided':
       case 'renewed':
       case 'delivered':

@@ -48,19 +48,20 @@ import {
   untilClaimsSettled,
   withHeldRuns,
 } from '../runs/client.ts'
-import type {
-  EndedJob,
-  FailedJob,
-  Queue,
-  QueueCleanOptions,
-  QueueCounts,
-  QueueDescribeOptions,
-  QueueDescription,
-  QueueEmptyOptions,
-  QueueGroupLimits,
-  QueueOptions,
-  QueuePauseOptions,
-  RetryFailedOptions,
+import {
+  exclusions,
+  type EndedJob,
+  type FailedJob,
+  type Queue,
+  type QueueCleanOptions,
+  type QueueCounts,
+  type QueueDescribeOptions,
+  type QueueDescription,
+  type QueueEmptyOptions,
+  type QueueGroupLimits,
+  type QueueOptions,
+  type QueuePauseOptions,
+  type RetryFailedOptions,
 } from '../run-types.ts'
 import { DeclaredLimits, isSameLimits } from './declared-limits.ts'
 import { EndingReader } from './ending-reader.ts'
@@ -422,7 +423,7 @@ class QueueClient implements Queue {
   async retryFailed(options: RetryFailedOptions = {}): Promise<number> {
     checkOptionNames('retryFailed', options, ['unless', 'deadlineMs', 'onUnchanged', 'signal', 'timeoutMs'])
     checkChangeOptions(options)
-    const { unless, deadlineMs, onUnchanged, ...wait } = options
+    const { unless = exclusions, deadlineMs, onUnchanged, ...wait } = options
     await this.#find(steer, wait)
     let count = 0
     for await (const jobs of inPages(this.failed(wait), changesAtOnce)) {

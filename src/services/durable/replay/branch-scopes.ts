@@ -31,8 +31,8 @@ interface Scope extends Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'
 interface ScopedCall {
   readonly askedCount: number
   readonly plainAwaits: { readonly workingBranches: readonly Branch[] }
-  readonly live: { readonly areCleanupsDeclared: boolean }
-  onBranchEnded(branch: Branch, end: { readonly result: unknown } | { readonly error: unknown }): void
+  readonly live: { readonly hasPlainCleanups: boolean }
+  onBranchEnded(branch: Branch): void
   /** Gets what a branch throws when its scope already has an outcome. */
   onDropped(error: unknown): void
   onWon(winner: Branch): void
@@ -76,14 +76,14 @@ export class Scopes {
       const onReturned = (value: unknown): void => {
         if (branch.state === 'running') branch.state = 'returned'
         results[index] = [name, value]
-        this.#call.onBranchEnded(branch, { result: value })
+        this.#call.onBranchEnded(branch)
         if (--left > 0) return
         if (scope.outcome === undefined) scope.winner = branch
         if (scope.winner === branch && request.kind === 'race') this.#call.onWon(branch)
         scope.outcome ??= { value: request.kind === 'all' ? Object.fromEntries(results) : { name, value } }
       }
       const onThrown = (error: unknown): void => {
-        this.#call.onBranchEnded(branch, { error })
+        this.#call.onBranchEnded(branch)
         // As in a `finally` block, the failure of a cleanup takes the place of the cancellation.
         if (scope.outcome !== undefined && scope.interruption === undefined) this.#call.onDropped(error)
         else if (scope.outcome === undefined || error !== scope.interruption) scope.outcome = { error }
@@ -176,7 +176,7 @@ export class Scopes {
 
   /** Without a pending step or a signal, only a refusal of its next step can tell a branch of its cancellation. */
   #isReachable({ steps, source }: Branch): boolean {
-    return steps.size > 0 || source !== undefined || this.#call.live.areCleanupsDeclared
+    return steps.size > 0 || source !== undefined || !this.#call.live.hasPlainCleanups
   }
 
   /** A branch that has returned loses only its leftover steps. Any other branch is cancelled once, like a run. */

@@ -1,6 +1,5 @@
 /** What a run and a branch have in common: each is cancelled once, and has a signal that says so. */
 import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
-import type { StepIdentity } from '../../../platform/journal.ts'
 
 export interface Cancellable {
   /** Set once the run or branch has been cancelled. */
@@ -11,8 +10,6 @@ export interface Cancellable {
   wasTold?: boolean
   /** Created when its code reads `step.signal`. */
   source?: SignalSource
-  /** The first step with an effect that was requested after the cancellation, outside of `step.cleanup`. */
-  wentOnWith?: StepIdentity
 }
 
 /** Returns whether this has aborted a signal, to which code may react. */

@@ -13,7 +13,7 @@ export const graceMs = 5_000
 const repetitionsReported = 10
 
 export class Cleanup {
-  /** The first of the cancelled steps that the function has asked for again. */
+  /** The first of the cancelled steps that the function has asked for again. Only plain cleanups can do that. */
   repeated: StepIdentity | undefined
   /** How many steps the function had asked for when it was cancelled. */
   readonly from: number

@@ -27,14 +27,7 @@ import { isOnce } from './live-steps.ts'
 import type { RecordedSteps } from './recorded-steps.ts'
 import type { Rehearsals, StandIns } from './rehearsal.ts'
 import { missingUndoText, type RequestedUndos } from './requested-undos.ts'
-import {
-  cleanupFailureOf,
-  divergenceOf,
-  failureOf,
-  staleStepError,
-  stricterSchemaText,
-  unstoredJobEndOf,
-} from './run-ends.ts'
+import { cleanupFailureOf, divergenceOf, failureOf, stricterSchemaText, unstoredJobEndOf } from './run-ends.ts'
 import type { StepErrors } from './step-errors.ts'
 import { listOf } from './step-requests.ts'
 
@@ -123,7 +116,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   const needsForce = rulingOn('retry', objection) === 'refuse'
   const isRetried = isOnlyReplayed && cause !== undefined && !needsForce && isCoveredByRetry(journal, cause)
   const thrown = { error, step, record: errors.recordOf(error) }
-  const failure = failureOf(key, thrown, objection, call.live.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
+  const failure = failureOf(key, thrown, objection, call.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
   if (isFailureFinal) failure.mayRepeat = false
   const hasAttemptLeft = attempt < attempts || failure.isPostponed === true
   const isLast = failure.mayRepeat !== true || !hasAttemptLeft || cancelReason !== undefined
@@ -164,13 +157,12 @@ function afterThrow(situation: Situation, error: unknown): Decision {
 
 /** Undefined while a rehearsal finds out which steps depend on the failures. */
 function failureIn(situation: Situation, cause: StepIdentity | undefined): Failure | 'needs replay' | undefined {
-  const { failed, askedAtReturn, live } = situation.call
+  const { failed, askedAtReturn, areCleanupsDeclared } = situation.call
   const doubted = situation.thread.standIns === undefined ? failed.inDoubt(cause, askedAtReturn) : []
   const rehearsals = situation.isOnlyReplayed ? situation.rehearsals : undefined
   if (doubted.length > 0 && rehearsals === undefined) return 'needs replay'
   const isIndependent = doubted.length > 0 && rehearsals?.isIndependentOf(doubted)
   if (isIndependent === undefined) return undefined
-  const { areCleanupsDeclared } = live
   return { ...failed.outcomes, cause, askedCount: askedAtReturn, isIndependent, areCleanupsDeclared }
 }
 
@@ -214,17 +206,18 @@ export function afterMismatch(situation: Situation, message: string): ReplayEnd 
  */
 export function afterRequestedUndos(situation: Situation, requested: RequestedUndos): Decision {
   const { call, writer, history } = situation
+  if (requested.hasNewResult) return { kind: 'again', entries: writer.takeUnsent() }
   call.undos?.onRepeated(requested.ids, call.askedCount)
   const verdict = verdictAfterUndos(situation)
   if (verdict === undefined) return undefined
   const entries = writer.takeUnsent()
-  const { missing } = requested
+  const missing = requested.missingText(history.key)
   const hasSucceeded = situation.cleanup === undefined && call.returned !== undefined && !('error' in call.returned)
   const unfinished =
     listOf([...call.remarksOnDiscarded(hasSucceeded), ...call.remarksOnRestartedUndos], ' ') || undefined
-  if (missing.length === 0)
+  if (missing === undefined)
     return { kind: 'done', entries, value: encode(undefined), isUndoOnly: true, unfinished, ...verdict }
-  return { kind: 'stopped', entries, message: missingUndoText(history.key, missing), lacksUndo: true, verdict }
+  return { kind: 'stopped', entries, message: missing, lacksUndo: true, verdict }
 }
 
 /** A step whose undo another release has begun. This code lacks that undo, and cannot tell what has built on the step. */
@@ -282,7 +275,6 @@ function verdictOfCancellation(situation: Situation): RetryVerdict {
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
   const cancellation = {
     from,
-    until: call.undeclared?.hasSwallowed === true ? call.askedCount : from,
     cleanups: steps.map((step) => ({ identity: step.identity, isOnce: isOnce(step) })),
     firstEffect,
     unresumableChild: call.live.unresumableChild,
@@ -299,19 +291,8 @@ export function failedEndOf({ call, writer }: Situation, error: CardumenError): 
   return { kind: 'failed', entries: writer.takeUnsent(), value: encode(error) }
 }
 
-/** A retry has asked for a stale step. Nothing is undone, so a forced retry goes on from here. */
-export function staleEndOf(situation: Situation, step: StepIdentity): ReplayEnd {
-  return {
-    kind: 'failed',
-    entries: situation.writer.takeUnsent(),
-    value: encode(staleStepError(situation.history.key, step)),
-    ...verdictOf({ reason: 'stale', step: step.name }),
-    ...keptBefore(situation, 0, true),
-  }
-}
-
 function noteContinuation({ writer, thread }: Situation, continuation: Continuation): void {
-  for (const note of ['voided', 'renewed', 'stale'] as const)
+  for (const note of ['voided', 'renewed'] as const)
     for (const step of continuation[note]) writer.note(step, note, thread.clock.wallMs())
 }
 

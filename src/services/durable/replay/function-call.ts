@@ -29,9 +29,11 @@ import {
 } from './live-steps.ts'
 import { withCarriedValue } from './child-value.ts'
 import { classesOf, hasDeclaredCleanups, hasDeclaredSteps, schemaOf } from './function-flags.ts'
+import { absentResultOf } from './passed-over.ts'
 import { PendingSteps } from './pending-steps.ts'
 import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
 import { type AwaitClocks, PlainAwaits } from './plain-awaits.ts'
+import { mustTellBranch } from './plain-cleanups.ts'
 import { PlainEffects, type PlainHold, refusalOfHold, refusalOfWrite } from './plain-effects.ts'
 import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
@@ -43,7 +45,6 @@ import { StepLocations } from './step-locations.ts'
 import { type ChildRequest, type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
 import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
-import { UndeclaredCleanups } from './undeclared-cleanups.ts'
 import { type Undoable, undoDepth, undoNameOf, Undos } from './offered-undos.ts'
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
@@ -68,6 +69,8 @@ export interface Caller extends LiveContext {
   mayReplay(): boolean
   /** False while older code has records left to replay. */
   mayAddSteps(): boolean
+  /** Whether the run has ended, and is executed for an operator. */
+  hasEnded(): boolean
   patched(name: string): boolean
   nowMs(): number
   onAsked(step: PendingStep): void
@@ -150,12 +153,10 @@ export class FunctionCall {
   readonly remarks: string[] = []
   /** Whether the function or one of its branches has read `step.signal`. */
   hasSignal = false
-  /** Unset if the function declares its cleanups. */
-  undeclared: UndeclaredCleanups | undefined
-  /** Created by the first step that declared cleanups refuse. */
+  /** The function states that no plain step in `catch` or `finally` undoes an earlier one. */
+  areCleanupsDeclared = false
+  /** Created by the first step that a cancellation refuses. */
   skipped: SkippedSteps | undefined
-  /** A step that it has asked for after a retry, although that has followed an undone one. */
-  staleStep: StepIdentity | undefined
   /** Created by the first write or lock outside of a step. */
   effects: PlainEffects | undefined
   readonly #root: Cancellable = {}
@@ -197,9 +198,8 @@ export class FunctionCall {
 
   /** Reads the function's marks. Call this before its first step. */
   onCalled(target: DurableFunction): void {
-    this.live.areCleanupsDeclared = hasDeclaredCleanups(target)
-    if (!this.live.areCleanupsDeclared)
-      this.undeclared = new UndeclaredCleanups(this.#root, this.#caller.errors, this.remarks)
+    this.areCleanupsDeclared = hasDeclaredCleanups(target)
+    if (this.areCleanupsDeclared) this.live.hasPlainCleanups = false
     this.live.values.classes = classesOf(target)
     this.#isKnownToHaveSteps ||= hasDeclaredSteps(target)
     this.target = workTargetOf(target)
@@ -230,7 +230,6 @@ export class FunctionCall {
       this.changePhase({ kind: 'error' in returned ? 'threw' : 'returned' })
       this.askedAtReturn = this.askedCount
       this.effects?.onEnded(this.askedCount > 0)
-      this.undeclared?.onEnded(undefined, 'error' in returned ? returned.error : undefined)
     }
     this.#caller.onChange()
   }
@@ -253,10 +252,9 @@ export class FunctionCall {
     throw refusalOfHold(hold, labelOf(step.identity))
   }
 
-  onBranchEnded(branch: Branch, end: Returned): void {
+  onBranchEnded(branch: Branch): void {
     branch.hasEnded = true
     this.progress++
-    this.undeclared?.onEnded(branch, 'error' in end ? end.error : undefined)
   }
 
   onWon(winner: Branch): void {
@@ -273,7 +271,7 @@ export class FunctionCall {
    */
   noteSkipped(steps: readonly StepIdentity[]): void {
     const labels = steps.filter(hasEffect).map(labelOf)
-    if (labels.length === 0 || !this.live.areCleanupsDeclared) return
+    if (labels.length === 0 || !this.areCleanupsDeclared) return
     this.remarks.push(
       `The run did not repeat ${listOf(labels)}, which ran after an earlier failure: give the steps in catch names of their own, and put those in finally into step.cleanup.`,
     )
@@ -414,22 +412,18 @@ export class FunctionCall {
     if (this.isLeft) return never()
     this.effects?.checkStep(name)
     const request = 'target' in asked ? withCarriedValue(asked, this.target, this.#carried) : asked
-    const cancelled = this.#cancelledAround(site)
-    const cancellation = cancelled[0]?.cancellation
-    const isStale = this.#isStale(name, request)
-    if (cancellation !== undefined) {
-      if (this.undeclared === undefined) {
+    const cancelled = this.#cancelledAround(site)[0] ?? this.#cancelledBeforeEnd(name, request, site)
+    const cancellation = cancelled?.cancellation
+    if (cancelled !== undefined && cancellation !== undefined) {
+      if (!this.live.hasPlainCleanups) {
         this.#cancellableOf(site).hasLateSuccess = false
-        this.#noteRefused(name, request, cancelled[0] as Cancellable)
-        return this.#refuse(name, cancellation)
+        return this.#skip(name, request, cancelled) ?? this.#refuse(name, cancellation)
       }
-      if (this.undeclared.refuses(name, site.branch) || isStale) return this.#refuse(name, cancellation)
+      if (mustTellBranch(name, site.branch)) return this.#refuse(name, cancellation)
     }
     const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
-    if (isStale) this.staleStep ??= step.identity
-    this.undeclared?.onAsked(step.identity, cancelled)
     if (this.returned === undefined) this.failed.onAsked()
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
     this.undos?.onAsked(step, step.isRepeatable)
@@ -438,16 +432,28 @@ export class FunctionCall {
     return promise
   }
 
-  #noteRefused(name: string, { type }: StepRequest, cancelled: Cancellable): void {
-    this.skipped ??= new SkippedSteps()
-    const isFirstReaction = this.skipped.add({ name, type }, cancelled)
-    if (isFirstReaction && this.#caller.thread().standIns === undefined) this.skipped.warn(this.name, this.#run.key)
+  /**
+   * A run that has ended begins no cleanup by itself. Its code reaches one without a record if that follows a skipped step which
+   * an operator has run, or if such a step was moved into `step.cleanup`. The run then owes the cleanup in the same way.
+   */
+  #cancelledBeforeEnd(name: string, { type }: StepRequest, site: Site): Cancellable | undefined {
+    if (site.cleanupDepth === undefined || !this.#caller.hasEnded()) return undefined
+    if (this.#caller.writer.ledger?.skips.isEmpty !== false) return undefined
+    const id = idOf({ type, name, occurrence: this.locations.countOf(name) })
+    if (this.#caller.recorded().firstOf(id) !== undefined) return undefined
+    return this.#cancelledAround({ ...site, cleanupDepth: undefined })[0]
   }
 
-  #isStale(name: string, { type }: StepRequest): boolean {
-    return (
-      this.#caller.writer.ledger?.stale.has(idOf({ type, name, occurrence: this.locations.countOf(name) })) === true
-    )
+  /** Returns the step's result if an operator has run it. The function then shows which steps follow it. */
+  #skip(name: string, request: StepRequest, cancelled: Cancellable): Promise<unknown> | undefined {
+    const { writer } = this.#caller
+    const asked = { type: request.type, name, occurrence: this.locations.countOf(name) }
+    this.skipped ??= new SkippedSteps(writer)
+    const identity = this.skipped.add(asked, request, cancelled)
+    if (identity === undefined) return undefined
+    this.#caller.thread().standIns?.onSkipped?.(identity)
+    const value = writer.ledger?.skips.results.get(idOf(identity))
+    return value && Promise.try(() => this.#resultOf({ identity }, value))
   }
 
   /**
@@ -494,7 +500,7 @@ export class FunctionCall {
 
   /** Code that has swallowed its cancellation would drop the undos, and then have all its steps refused. */
   #askPointOfNoReturn(site: Site): Promise<void> {
-    const cancellation = this.live.areCleanupsDeclared ? this.#cancelledAround(site)[0]?.cancellation : undefined
+    const cancellation = this.live.hasPlainCleanups ? undefined : this.#cancelledAround(site)[0]?.cancellation
     if (cancellation !== undefined && this.#cancellableOf(site).hasLateSuccess !== true)
       return this.#refuse('step.pointOfNoReturn', cancellation)
     this.#dropUndos(site.branch)
@@ -529,12 +535,10 @@ export class FunctionCall {
     })
   }
 
-  /** Asks for an undo on behalf of an operator. */
-  undoOnRequest(undoable: Undoable, occurrence: number): PendingStep {
+  /** Asks for an undo or a skipped step on behalf of an operator. */
+  askOnRequest(name: string, request: StepRequest, occurrence: number): PendingStep {
     this.#races.onOutcome()
-    const site = { branch: undefined, cleanupDepth: undoDepth }
-    const { step } = this.#add(undoNameOf(undoable), undoable.request, site, occurrence)
-    step.location.undoes = undoable.step.id
+    const { step } = this.#add(name, request, { branch: undefined, cleanupDepth: undoDepth }, occurrence)
     step.location.isRequested = true
     return step
   }
@@ -546,7 +550,6 @@ export class FunctionCall {
 
   /** Abandons the function: its pending steps never settle. */
   leave(): void {
-    if (!this.isLeft && this.returned === undefined) this.undeclared?.onEnded(undefined, undefined)
     this.changePhase({ kind: 'left' })
     this.pending.drop([...this.pending.values()])
     this.live.waiting.clear()
@@ -642,7 +645,8 @@ export class FunctionCall {
     this.locations.after = step.id
     this.#latestOutcomeAtMs = outcome.atMs
     this.#races.onOutcome(step.tracked)
-    if (step.location.undoes === undefined) this.#note(step, outcome)
+    if (outcome.isPassedOver === true) return step.resolve(absentResultOf(step.identity))
+    if ((step.location.undoes ?? step.location.isRequested) === undefined) this.#note(step, outcome)
     const { standIns } = this.#caller.thread()
     if (isFailure(outcome) || standIns !== undefined) this.#expectRejections()
     if (!isFailure(outcome)) this.#resolve(step, outcome.value, standIns)
@@ -664,7 +668,11 @@ export class FunctionCall {
     step.resolve(standIns === undefined ? result : standIns.resultOf(step, result))
   }
 
-  #resultOf({ identity }: PendingStep, value: Uint8Array, onIncomplete?: (problem: string) => unknown): unknown {
+  #resultOf(
+    { identity }: Pick<PendingStep, 'identity'>,
+    value: Uint8Array,
+    onIncomplete?: (problem: string) => unknown,
+  ): unknown {
     return identity.type === 'call' ? decodeCopy(value) : this.live.values.resultOf(value, onIncomplete)
   }
 
@@ -741,7 +749,7 @@ export class FunctionCall {
 
   /** The bodies whose outcomes the function must still get if it is cancelled now. */
   get awaitedBodies(): AwaitedBodies | undefined {
-    if (this.live.areCleanupsDeclared) return 'all'
+    if (!this.live.hasPlainCleanups) return 'all'
     return [...this.pending.values()].some(hasUndo) ? 'undoable' : undefined
   }
 

@@ -19,6 +19,7 @@ import type { Arrival, RunHistory, RunningBody, RunOrigin, StepEntry, StepIdenti
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
+import { passedOverError } from './passed-over.ts'
 import { mayHaveLost, type TrackedStep } from './races.ts'
 import {
   type BodyRequest,
@@ -199,8 +200,8 @@ export class LiveSteps {
   readonly waiting = new Set<PendingStep>()
   readonly running = new Map<PendingStep, Activity>()
   readonly ended = new Map<PendingStep, Outcome>()
-  /** Whether the function states that all its cleanups are declared. */
-  areCleanupsDeclared = false
+  /** See `plain-cleanups.ts`. */
+  hasPlainCleanups: boolean
   readonly values: RunValues
   /** Aborted bodies that still run, each with the timer that ends its grace. Their steps wait until then. */
   readonly #aborted = new Map<Activity, Cancel>()
@@ -218,7 +219,8 @@ export class LiveSteps {
   #stoppingChildren: readonly string[] = []
   readonly #retriedCalls: RetriedCalls | undefined
 
-  constructor({ key, valueBytesMax, generation, journal }: RunHistory, context: LiveContext) {
+  constructor({ key, valueBytesMax, generation, journal, hasPlainCleanups }: RunHistory, context: LiveContext) {
+    this.hasPlainCleanups = hasPlainCleanups === true
     this.#key = key
     this.values = new RunValues(valueBytesMax)
     this.#generation = generation
@@ -412,6 +414,11 @@ export class LiveSteps {
     if (this.#interrupt(activity, cancellation.error)) this.#fail(step, cancellation.error)
   }
 
+  /** See `passed-over.ts`. A retry drops the record, and executes the step. */
+  passOver(step: PendingStep): void {
+    this.#fail(step, passedOverError(step.identity), { isCancelled: true, isPassedOver: true })
+  }
+
   /** Ends the step without executing it, for a rehearsal. */
   skip(step: PendingStep): void {
     this.#end(step, 'done', encode(undefined))
@@ -576,11 +583,11 @@ export class LiveSteps {
   }
 
   /**
-   * An aborted body that has read its signal may return just because of that. So its result is dropped, unless cleanups are
-   * declared or the step has an undo.
+   * An aborted body that has read its signal may return just because of that. With plain cleanups its result is
+   * dropped, unless the step has an undo.
    */
   #mayHaveGivenUp({ step, hasReadSignal }: Activity): boolean {
-    return hasReadSignal === true && !this.areCleanupsDeclared && !hasUndo(step)
+    return hasReadSignal === true && this.hasPlainCleanups && !hasUndo(step)
   }
 
   /** Handles a body that returns after it was aborted. */
@@ -590,7 +597,7 @@ export class LiveSteps {
     if (earlier?.kind === 'done') return
     if (this.#mayHaveGivenUp(activity) || hasStrayError === true) return this.noteDoubt(step, true)
     if (this.running.has(step)) step.succeedLate ??= () => this.#succeed(step, result, details)
-    else if (earlier === undefined || this.areCleanupsDeclared) this.#succeed(step, result, details)
+    else if (earlier === undefined || !this.hasPlainCleanups) this.#succeed(step, result, details)
     else this.#succeed(step, result, { ...details, abort: earlier.value })
   }
 
@@ -827,7 +834,7 @@ export class LiveSteps {
       if (type === 'step' && kind === 'done') {
         details = token === undefined ? { attempt } : { attempt, token }
         // Without the error the function would go on, and its next steps would be mistaken for a cleanup.
-        if (!this.areCleanupsDeclared) details = { ...details, abort: error }
+        if (this.hasPlainCleanups) details = { ...details, abort: error }
       } else if (type === 'call' && kind === 'done') {
         details = { ...details, abort: error }
       } else {

@@ -10,14 +10,17 @@ import { messageOf } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { Entry, ReplayEnd, RunHistory, StepIdentity } from '../../../platform/journal.ts'
 import { idOf } from '../journal/entries.ts'
+import { sinceRetry } from '../journal/retried-records.ts'
 import type { Outcome, PendingStep } from './live-steps.ts'
 import { labelOf } from './step-requests.ts'
 
 /** Why a run would not continue with other code. */
 export interface Incompatibility {
-  /** `unsure`: it depends on what a new step returns. */
-  readonly verdict: 'stops' | 'fails' | 'unsure'
+  /** `unsure`: it depends on what a new step returns. `owes`: it continues, but a cancellation would skip a step in `catch`. */
+  readonly verdict: 'stops' | 'fails' | 'unsure' | 'owes'
   readonly problem: string
+  /** With `owes`: this run is an older one, and would still execute the step. */
+  readonly isOnlyForNewRuns?: true
 }
 
 /** What a replayer asks instead of executing steps. */
@@ -27,6 +30,8 @@ export interface StandIns {
   resultOf(step: PendingStep, recorded: unknown): unknown
   /** The step has succeeded, and throws the cancellation of its branch instead. */
   onWithheld?(step: PendingStep): void
+  /** The function has asked for this step after it had got a cancellation. */
+  onSkipped?(step: StepIdentity): void
   onEnd(end: Replay['end']): void
 }
 
@@ -34,7 +39,7 @@ export interface StandIns {
 export interface Stage {
   readonly history: Pick<
     RunHistory,
-    'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs' | 'wasCutOff' | 'code'
+    'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs' | 'wasCutOff' | 'code' | 'hasPlainCleanups'
   >
   readonly clock: Clock
   /** Calls the function under a new replayer, which reports in a later turn. */
@@ -48,6 +53,7 @@ interface Replay {
   readonly newSteps: ReadonlySet<string>
   readonly firstStandIn: StepIdentity | undefined
   readonly withheld: readonly PendingStep[]
+  readonly skipped: readonly StepIdentity[]
 }
 
 const rehearsalMsMax = 10_000
@@ -134,6 +140,16 @@ export async function rehearse(stage: Stage): Promise<ReadonlySet<string> | Inco
   return found.find(({ verdict }) => verdict === 'stops') ?? (found[0] as Incompatibility)
 }
 
+/** The steps that a new run would owe if it were cancelled after these records. */
+export async function stepsSkippedByCancellation(stage: Stage): Promise<readonly StepIdentity[]> {
+  const { history, clock } = stage
+  const cancellation: Entry = { kind: 'cancelled', atMs: clock.wallMs(), reason: 'cancelled', children: [] }
+  const isCancelled = sinceRetry(history.journal).some(({ kind }) => kind === 'cancelled')
+  const journal = isCancelled ? history.journal : [...history.journal, cancellation]
+  const asNew = { ...stage, history: { ...history, hasPlainCleanups: false } }
+  return (await replayWith(asNew, { journal, code: 'changed' }, undefined)).skipped
+}
+
 /** Whether the function asks for all its other records while these steps are still under way. */
 async function isIndependentOf(steps: readonly StepIdentity[], stage: Stage): Promise<boolean> {
   const ids = new Set(steps.map(idOf))
@@ -157,14 +173,15 @@ function replayWith(
   standIn: { readonly value: unknown } | undefined,
 ): Promise<Replay> {
   const { promise, resolve } = Promise.withResolvers<Replay>()
-  const { key, input, attempt, attempts, startedAtMs, wasCutOff } = stage.history
+  const { key, input, attempt, attempts, startedAtMs, wasCutOff, hasPlainCleanups } = stage.history
   const newSteps = new Set<string>()
   const withheld: PendingStep[] = []
+  const skipped: StepIdentity[] = []
   let firstStandIn: StepIdentity | undefined
   const finish = (end: Replay['end']): void => {
     cancelTimer()
     replayer.close()
-    resolve({ end, newSteps, firstStandIn, withheld })
+    resolve({ end, newSteps, firstStandIn, withheld, skipped })
   }
   const cancelTimer = stage.clock.after(rehearsalMsMax, () => finish('stuck'))
   const history = {
@@ -174,6 +191,7 @@ function replayWith(
     attempts,
     startedAtMs,
     wasCutOff,
+    hasPlainCleanups,
     ...records,
     inbox: [],
     valueBytesMax: Infinity,
@@ -192,6 +210,7 @@ function replayWith(
       return request.type === 'step' && request.drawToken !== undefined ? request.drawToken() : standIn?.value
     },
     onWithheld: (step) => withheld.push(step),
+    onSkipped: (step) => skipped.push(step),
     onEnd: finish,
   })
   return promise

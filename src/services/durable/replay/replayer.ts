@@ -32,7 +32,6 @@ import {
   type ReplayEnd,
   type RunHistory,
   type RunOrigin,
-  type StepIdentity,
   type Suspension,
 } from '../../../platform/journal.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
@@ -52,7 +51,6 @@ import {
   failedEndOf,
   isUndoing,
   type Situation,
-  staleEndOf,
   type Thrown,
   undoNext,
 } from './execution-ending.ts'
@@ -221,6 +219,7 @@ export class Replayer {
       recorded: () => this.#recorded,
       mayReplay: () => this.#mayReplay(),
       mayAddSteps: () => this.#history.code !== 'older' || this.#recorded.unasked === undefined,
+      hasEnded: () => this.#requested !== undefined,
       patched: (name) => this.#patched(name),
       nowMs: () => (this.#nowMs ??= this.#beganAtMs()),
       onAsked: (step) => this.#onAsked(step),
@@ -536,9 +535,7 @@ export class Replayer {
     if (this.#errors.doubt !== undefined) return this.#stopForClass(this.#errors.doubt)
     if (this.#match?.mismatch !== undefined) return this.#diverge(this.#match.mismatch)
     this.#call.locations.keepRecordedHashes(asked)
-    const { plainAwaits, scopes, progress, staleStep } = this.#call
-    if (staleStep !== undefined && (this.#requested ?? this.#thread.standIns) === undefined)
-      return this.#stopAt(staleStep)
+    const { plainAwaits, scopes, progress } = this.#call
     this.#recordReadings()
     const { next } = this.#recorded
     plainAwaits.look()
@@ -564,7 +561,10 @@ export class Replayer {
 
   /** No record is left for the pending steps. Concludes the run if nothing more is expected of its function. */
   #afterReplay(): void {
-    if (this.#requested !== undefined) return this.#beginSettling(this.#requested)
+    if (this.#call.skipped !== undefined && (this.#recorded.unasked === undefined || this.#requested !== undefined))
+      this.#call.skipped.writeNotes(this.#thread.clock.wallMs())
+    if (this.#requested !== undefined)
+      return this.#mayReachSkippedStep ? this.#call.plainAwaits.watch() : this.#beginSettling(this.#requested)
     if (this.#cleanup !== undefined) this.#recordLateResults()
     if (this.#recorded.unasked === undefined && this.#call.undos !== undefined) {
       this.#call.undos.writeNotes(this.#thread.clock.wallMs())
@@ -574,6 +574,13 @@ export class Replayer {
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
     this.#checkCode()
+  }
+
+  /** No record marks how far the function has to get for a step that was skipped. */
+  get #mayReachSkippedStep(): boolean {
+    const { plainAwaits, returned } = this.#call
+    if (returned !== undefined || this.#writer.ledger?.skips.isEmpty !== false) return false
+    return plainAwaits.isWorking && !plainAwaits.isOverdue
   }
 
   /** New steps begin only if the code fits the journal. A rehearsal never gets past this. */
@@ -594,13 +601,22 @@ export class Replayer {
   }
 
   #execute(): void {
-    if (this.#deliverNext() || this.#cancelIfAsked()) return this.#turns.soon()
+    if (this.#deliverNext() || this.#passOverAddedSteps() || this.#cancelIfAsked()) return this.#turns.soon()
     this.#advance()
   }
 
-  #stopAt(staleStep: StepIdentity): void {
-    if (this.#recorded.unasked === undefined) this.#call.undos?.writeNotes(this.#thread.clock.wallMs())
-    if (this.#stopBodies()) this.#end(staleEndOf(this.#situation, staleStep))
+  /** See `passed-over.ts`. An added step that may have taken effect ends as any other, since it may need its undo. */
+  #passOverAddedSteps(): boolean {
+    if (!this.#isShielding || this.#recorded.unasked === undefined) return false
+    const added = [...this.#live.waiting].filter(
+      ({ location, latest, cancellation, mayHaveEffect }) =>
+        location.isInserted === true &&
+        cancellation === undefined &&
+        latest?.kind !== 'child' &&
+        mayHaveEffect !== true,
+    )
+    for (const step of added) this.#live.passOver(step)
+    return added.length > 0
   }
 
   /**
@@ -651,7 +667,7 @@ export class Replayer {
   #undoOnRequest({ requested, before }: Settling): void {
     if (this.#deliverNext()) return this.#turns.soon()
     if (this.#pending.size > 0) return this.#advance()
-    if (!requested.askNext(this.#call)) this.#follow(afterRequestedUndos(before, requested))
+    if (!requested.askNext(this.#call, this.#recorded)) this.#follow(afterRequestedUndos(before, requested))
   }
 
   /** Whether the function has to get through a plain await before the next record. */

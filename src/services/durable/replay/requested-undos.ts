@@ -1,9 +1,10 @@
-/** An execution of an ended run that only runs the undos that an operator has asked for. */
+/** An execution of an ended run that only runs the undos, or the skipped step, that an operator has asked for. */
 import type { Entry, RunHistory, StepEntry } from '../../../platform/journal.ts'
-import { idOf } from '../journal/entries.ts'
+import { identityOf, idOf } from '../journal/entries.ts'
 import { recordsInForce, sinceRetry } from '../journal/retried-records.ts'
 import type { UndoLedger } from '../journal/undo-ledger.ts'
 import type { FunctionCall } from './function-call.ts'
+import type { RecordedSteps } from './recorded-steps.ts'
 import { labelOf, listOf } from './step-requests.ts'
 import { undoNameOf } from './offered-undos.ts'
 
@@ -11,6 +12,8 @@ export class RequestedUndos {
   /** The ids of the steps that this execution is to undo. */
   readonly ids: ReadonlySet<string>
   readonly #ledger: UndoLedger
+  /** The id of the skipped step that this execution has begun. */
+  #chosenId: string | undefined
   /** Oldest first. */
   readonly #left: string[]
   /** By the id of the undone step. An undo keeps its occurrence, and so its key. */
@@ -41,7 +44,7 @@ export class RequestedUndos {
   }
 
   /** Asks for the latest undo that the code offers. Returns false if none is left. */
-  askNext(call: FunctionCall): boolean {
+  askNext(call: FunctionCall, recorded: RecordedSteps): boolean {
     while (this.#left.length > 0) {
       const id = this.#left.pop() as string
       const undoable = call.undos?.offered.get(id)
@@ -49,15 +52,40 @@ export class RequestedUndos {
       const name = undoNameOf(undoable)
       const occurrence = this.#occurrences.get(id) ?? this.#counts.get(name) ?? 0
       this.#use(id, name, occurrence)
-      call.undoOnRequest(undoable, occurrence).latest = this.#attempts.get(id)
+      const step = call.askOnRequest(name, undoable.request, occurrence)
+      step.location.undoes = id
+      step.latest = this.#attempts.get(id)
       return true
     }
-    return false
+    return this.#askChosen(call, recorded)
   }
 
-  /** After the last undo: those that the code does not offer. */
-  get missing(): UndoLedger['open'] {
-    return this.#ledger.open.filter(({ id }) => this.#ledger.requested.has(id))
+  #askChosen(call: FunctionCall, recorded: RecordedSteps): boolean {
+    const { requested } = this.#ledger.skips
+    if (requested === undefined || call.skipped?.chosen === undefined) return false
+    const { identity, request } = call.skipped.chosen
+    const { id, latest } = requested
+    this.#chosenId = id
+    // A cleanup with the same name has used the key.
+    if (recorded.firstOf(id) !== undefined) recorded.repeats.set(id, (recorded.repeats.get(id) ?? 0) + 1)
+    const step = call.askOnRequest(identity.name, request, identity.occurrence)
+    step.latest = latest
+    step.isInherited = true
+    return true
+  }
+
+  /** The function has yet to get the result of a skipped step, which may lead it to others. */
+  get hasNewResult(): boolean {
+    return this.#chosenId !== undefined && this.#ledger.skips.results.has(this.#chosenId)
+  }
+
+  /** After the last step: what the code does not offer, if anything. */
+  missingText(key: string): string | undefined {
+    const { open, requested, skips } = this.#ledger
+    const undos = open.filter(({ id }) => requested.has(id))
+    if (undos.length > 0) return missingUndoText(key, undos)
+    if (skips.requested === undefined) return undefined
+    return `The run "${key}" owes the skipped ${labelOf(identityOf(skips.requested.id))}, which its code does not ask for.`
   }
 }
 

@@ -96,12 +96,6 @@ export function divergenceOf(problem: string): CardumenError {
   return new CardumenError('run-diverged', `${problem} Its code has not changed.`, { executed: 'unknown', hint })
 }
 
-export function staleStepError(key: string, step: StepIdentity): CardumenError {
-  const message = `The run "${key}" would keep ${labelOf(step)}, which ran after it had caught a cancellation or deadline, and followed a step that was then undone.`
-  const hint = 'If that result still holds, retry the run with force. Otherwise retry its undos, and start a new run.'
-  return new CardumenError('run-diverged', message, { executed: 'yes', hint })
-}
-
 /** A function without steps has returned what cannot be stored. No record would keep a retry from repeating its effects. */
 export function unstoredJobEndOf({ code, message }: CardumenError): Outcome {
   const hint = 'The function has succeeded, so only a retry with force calls it again. Let it return plain data.'

@@ -477,6 +477,11 @@ export function calledStep(): Step {
   return stepOfCall
 }
 
+/** Like `calledStep`, for code that may be outside of such a call. */
+export function calledStepIfAny(): Step | undefined {
+  return stepOfCall
+}
+
 /** Lets `jobSystem` and `join` find this system in `work`. There is no scope if the program has imported neither. */
 export function withSystem<Result>(system: System, work: () => Result): Result {
   const scope = sharedByCopies[systemScopeKey]

@@ -32,7 +32,7 @@ function shopModule({ durableStep }: ModuleSurroundings, log: string[]) {
         while (numbers.length < count) numbers.push(await step.receive('number', finiteNumber()))
         return numbers
       } catch (error) {
-        await step('undo', ({ key }) => log.push(key))
+        await step.cleanup(() => durableStep()('undo', ({ key }) => log.push(key)))
         throw error
       }
     },
@@ -44,14 +44,14 @@ function shopModule({ durableStep }: ModuleSurroundings, log: string[]) {
     hang: () => durableStep()('hang', hang),
     hangInCleanup() {
       const step = durableStep()
-      return step.sleep('rest', 60_000).catch(() => step('undo', hang))
+      return step.sleep('rest', 60_000).catch(() => step.cleanup(() => durableStep()('undo', hang)))
     },
     awaitFailing: (calls: number): Promise<string> => durableStep().call('child', shop.failUntil, calls),
     async undoSlowly(this: void) {
       const step = durableStep()
       const undo = () =>
-        step('undo', ({ attempt }) => assert.equal(attempt, 2), { attempts: 2, backoff: { initialMs: 5_000 } })
-      return await step.receive('number', finiteNumber()).catch(undo)
+        durableStep()('undo', ({ attempt }) => assert.equal(attempt, 2), { attempts: 2, backoff: { initialMs: 5_000 } })
+      return await step.receive('number', finiteNumber()).catch(() => step.cleanup(undo))
     },
     parentOfSlow: (): Promise<unknown> => durableStep().call('child', shop.undoSlowly),
     parent: (): Promise<number[]> => durableStep().call('child', shop.collect, 1),

@@ -53,7 +53,7 @@ function moduleOf(calls: Call[]): ModuleFactory {
         try {
           await step('do', ({ signal }) => note('do') && sleep(clock, 9_000, signal))
         } finally {
-          await step('undo', () => note('undo'))
+          await step.cleanup(() => (durableStep as () => Step)()('undo', () => note('undo')))
         }
       }),
       fanOut: durable((step, options) =>

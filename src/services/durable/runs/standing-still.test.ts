@@ -58,9 +58,12 @@ function moduleOf(calls: unknown[]): ModuleFactory {
         try {
           await step.sleep('nap', 2_000)
         } finally {
-          await step('undo', () => calls.push('undo'))
-          await step.sleep('rest', 2_000)
-          await step('undone', () => calls.push('undone'))
+          await step.cleanup(async () => {
+            const cleanup = currentStep()
+            await cleanup('undo', () => calls.push('undo'))
+            await cleanup.sleep('rest', 2_000)
+            await cleanup('undone', () => calls.push('undone'))
+          })
         }
       },
       async many(count: number) {

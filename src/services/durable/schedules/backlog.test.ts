@@ -47,7 +47,7 @@ function play(name: string, director: (bed: Bed) => Promise<void>): void {
               try {
                 await step.sleep('work', ms)
               } finally {
-                await step('end', () => void notes.push(`-${number}`))
+                await step.cleanup(() => durableStep?.()('end', () => void notes.push(`-${number}`)))
               }
             },
           }),

@@ -43,7 +43,7 @@ function play(call: (typeof calls)[number], isInStep: boolean, director: (bed: B
         try {
           await (call === 'cleanup' ? step.cleanup(ask) : ask())
         } catch (error) {
-          await step('refund', () => effects.push('refund'))
+          await step.cleanup(() => step('refund', () => effects.push('refund')))
           throw error
         }
       },

@@ -27,6 +27,7 @@ import {
 } from '../state/run-transactions.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from '../create/children.ts'
 import type { DeadlineParts } from '../end/deadlines.ts'
+import { unfinishedHandlerOf } from '../end/failure-handlers.ts'
 import { appended, commitBytesMax, withNotes } from '../decide/owner-decisions.ts'
 import { type ClaimedBy, claimFreshMs, claimOf, reportUnanswered, untilRead } from '../state/fresh-claims.ts'
 import type { MessageParts } from '../wait/inbox-messages.ts'
@@ -292,7 +293,10 @@ export async function retryRun(
   const later = mode.skipsUnasked ? await afterTrial(member, run.key) : await findRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()
   // The late start of a failure handler, a fork and the sweep rewrite the row, but leave the run as it was.
-  if (isSameFailure(run.row, later.row) || (mode.skipsUnasked && 'isMisfit' in later.row.state))
+  const isUnchanged = isSameFailure(run.row, later.row)
+  const handler = isUnchanged ? await unfinishedHandlerOf(engine, later) : undefined
+  if (handler !== undefined) await endings.wait(handler.key, guard.signal)
+  if (isUnchanged || (mode.skipsUnasked && 'isMisfit' in later.row.state))
     await retryRun(member, endings, later, mode, guard)
 }
 

@@ -1,14 +1,12 @@
 /** Asks the judge about a run that is to be retried, and about each descendant that the retry would reach. */
 import type { Engine } from '../../../../platform/engine.ts'
 import type { RetryObstacle } from '../../../../platform/journal.ts'
-import { doubtOfRetry, isCurable, judgeRetry } from '../../journal/journal-judge.ts'
-import { rulingOn, warningText } from '../../journal/objection-rules.ts'
+import { isCurable, judgeRetry } from '../../journal/journal-judge.ts'
 import { JournalView, type ReachedChild } from '../../journal/journal-view.ts'
 import { isChildOf } from '../state/moved-runs.ts'
 import { isCancelAsked, readableJournal } from '../state/run-parts.ts'
 import { endOf, readableRunOf, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { underLaterKey, unreadUndoneChildren } from '../create/children.ts'
-import { warningOfHandlers } from './late-handlers.ts'
 
 /** Why a retry needs `force`. */
 export interface RetryRefusal {
@@ -24,8 +22,8 @@ export interface RetryRefusal {
 /** The first finding of each kind. */
 export interface Findings {
   readonly refusal?: RetryRefusal
-  readonly warning?: string
-  readonly handlerWarning?: string
+  /** The runs that have started a failure handler, or are one. */
+  readonly handled?: readonly StoredRun[]
   /** The keys of all descendants that are still cleaning up. The retry would continue them, but they have no verdict yet. */
   readonly cancellingKeys?: readonly string[]
 }
@@ -45,16 +43,12 @@ export async function judgeFamily(
   }
   const verdict = judgeRetry(view, end, role)
   const obstacle = verdict?.retryObstacle
-  const doubt = role === 'dropped' ? undefined : doubtOfRetry(view)
-  const handlerWarning = await warningOfHandlers(engine, run)
-  const own = {
-    ...(handlerWarning !== undefined && { handlerWarning }),
-    ...(verdict && { refusal: { key: run.key, run, obstacle, isCurable: obstacle && isCurable(view, obstacle) } }),
-    ...(doubt && rulingOn('retry', doubt) === 'warn' && { warning: warningText(run.key, doubt) }),
-  }
+  const own = verdict && { refusal: { key: run.key, run, obstacle, isCurable: obstacle && isCurable(view, obstacle) } }
   const below = await judgeChildren(engine, run, view.children, role === 'dropped')
+  const hasHandler = (run.row.failures?.isHandled ?? run.row.isOfHandler) === true
+  const handled = [...(hasHandler ? [run] : []), ...(below.handled ?? [])]
   // A refusal names the nearest descendant, since that must be retried first.
-  return role === 'own' ? { ...own, ...below } : { ...below, ...own }
+  return role === 'own' ? { ...own, ...below, handled } : { ...below, ...own, handled }
 }
 
 /** @param isDropped - only removed descendants count. */
@@ -66,6 +60,7 @@ async function judgeChildren(
 ): Promise<Findings> {
   let findings: Findings = {}
   const cancellingKeys: string[] = []
+  const handled: StoredRun[] = []
   let unreadKeys: ReadonlySet<string> | undefined
   for (const { key, role, hasUndone } of children) {
     const [stored] = await engine.runs.read([key])
@@ -78,8 +73,9 @@ async function judgeChildren(
       const ofChild = await judgeFamily(engine, child, isDropped ? 'dropped' : role)
       findings = { ...ofChild, ...findings }
       cancellingKeys.push(...(ofChild.cancellingKeys ?? []))
+      handled.push(...(ofChild.handled ?? []))
       if (findings.refusal !== undefined) break
     }
   }
-  return { ...findings, cancellingKeys }
+  return { ...findings, cancellingKeys, handled }
 }

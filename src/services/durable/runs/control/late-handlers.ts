@@ -1,28 +1,48 @@
-/** Finds a failure handler that may still act although its run goes on, and so may overwrite what that run achieves. */
-import type { Engine } from '../../../../platform/engine.ts'
-import { handledKeyOf, handlerPrefixOf } from '../end/failure-handlers.ts'
-import { pagesOfRuns } from '../read/run-pages.ts'
-import { firstKeyOf } from '../state/moved-runs.ts'
-import { endOf, readableRunsAt, readableRunsOf, type StoredRun } from '../state/rows.ts'
+/** Keeps a failure handler from acting after its run has gone on, since it could overwrite what that run achieves. */
+import { recoverWith } from '../../../../base/cardumen-error.ts'
+import { sleep } from '../../../../kernel/sleep.ts'
+import type { WriteGuard } from '../../../../store/engine-request.ts'
+import { handledKeyOf, unfinishedHandlerOf } from '../end/failure-handlers.ts'
+import { endOf, readableRunsAt, type StoredRun } from '../state/rows.ts'
+import type { MessageParts } from '../wait/inbox-messages.ts'
+import { cancelRun } from './cancel-and-retry.ts'
 
-export const lateHandlerCode = 'CARDUMEN_LATE_HANDLER'
+/** Most handlers end at once, so a retry right after the failure waits this long before it refuses. */
+const handlerMsMax = 5_000
+const pollMs = 50
 
-/** The warning for a retry or a fork of this run, which may be the failed run or its handler. */
-export async function warningOfHandlers(engine: Engine, run: StoredRun): Promise<string | undefined> {
+/**
+ * Call this before a retry or a fork of this run, which may be the failed run or its handler.
+ * @param isForced - cancels a handler that does not end in time, and waits for its end.
+ * @returns the text of a refusal, or undefined if no handler is in the way.
+ */
+export async function unsettledHandlerOf(
+  parts: MessageParts,
+  run: StoredRun,
+  isForced: boolean,
+  guard: WriteGuard,
+): Promise<string | undefined> {
+  const { engine, clock } = parts.member
   const handledKey = handledKeyOf(run)
   if (handledKey !== undefined) {
     const [handled] = await readableRunsAt(engine, [handledKey])
-    if (handled === undefined) return undefined
-    return (endOf(handled.row)?.kind ?? 'done') === 'done' ? warningText(run, handledKey) : undefined
+    const hasGoneOn = handled !== undefined && (endOf(handled.row)?.kind ?? 'done') === 'done'
+    if (isForced || !hasGoneOn) return undefined
+    return `The run ${JSON.stringify(handledKey)} has gone on since its failure, so this handler could overwrite a success. Use force if it must run.`
   }
-  if (run.row.failures?.isHandled !== true) return undefined
-  for await (const page of pagesOfRuns(engine, { prefix: handlerPrefixOf(run), isUnfinished: true })) {
-    const handler = readableRunsOf(page).find((each) => handledKeyOf(each) === firstKeyOf(run))
-    if (handler !== undefined) return warningText(handler, run.key)
+  const untilMs = clock.now() + Math.min(handlerMsMax, guard.spareMs)
+  let cancelledKey: string | undefined
+  for (;;) {
+    const handler = await unfinishedHandlerOf(engine, run)
+    if (handler === undefined) return undefined
+    const text = `The failure handler ${handler.row.functionName} has not ended, and could overwrite a success. Its key is ${JSON.stringify(handler.key)}.`
+    if (clock.now() >= untilMs && handler.key !== cancelledKey) {
+      if (!isForced) return `${text} Wait for it, or use force, which cancels it.`
+      await cancelRun(parts, handler.key, false, guard).catch(recoverWith(false, 'run-unknown'))
+      cancelledKey = handler.key
+    }
+    guard.obstacle = text
+    await sleep(clock, pollMs, guard.signal)
+    guard.obstacle = undefined
   }
-  return undefined
-}
-
-function warningText({ key, row }: StoredRun, handledKey: string): string {
-  return `The run ${JSON.stringify(handledKey)} goes on before its failure handler ${row.functionName} has ended, which may overwrite a success. Check what ${JSON.stringify(key)} does, or cancel it.`
 }

@@ -1,9 +1,8 @@
 /** What an operator can do about the undos that a run owes. */
-import { warnOnce } from '../../../../base/option-checks.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
-import { identityOf, idOf } from '../../journal/entries.ts'
+import { hasEffect, identityOf, idOf } from '../../journal/entries.ts'
 import { judgeEnd } from '../../journal/journal-judge.ts'
 import { JournalView } from '../../journal/journal-view.ts'
 import type { OwedUndoOptions } from '../../run-types.ts'
@@ -20,6 +19,7 @@ import {
   notesPerCommit,
   openUndosOf,
   owedIn,
+  skippedIn,
   type StoredUndo,
   withObjection,
 } from '../undos/owed-undos.ts'
@@ -41,21 +41,31 @@ export async function waiveUndos(
     if (ids.length === 0 && !owedUndos.some((undo) => isChosen(undo, choice))) return 'nothing-owed'
     if (state.kind === 'running' || endedAs !== undefined) return 'under-way'
     const notes = notesOf(ids.slice(0, notesPerCommit), 'waived', clock.wallMs())
+    // The first skipped step stands for all.
+    const [skipped] = skippedIn(journal, state)
+    if (skipped !== undefined && isStepChosen(skipped, choice))
+      notes.push(...notesOf([skipped.id], 'forgone', clock.wallMs()))
     const left = listed(earlierUndos.filter((undo) => !hasEnded(state) || !isChosen(undo, choice)))
     // A step from before `step.continueAs`, or in a damaged journal, gets no note.
     const first = owedUndos.find((undo) => isChosen(undo, choice))
-    const end = first && hasEnded(state) && { state: withObjection(state, { reason: 'given-up', step: first.step }) }
+    const reason = first?.reason === 'skipped' ? 'skipped' : 'given-up'
+    const end = first && hasEnded(state) && { state: withObjection(state, { reason, step: first.step }) }
     const { succeeded } = await guard.transact(changeWithNotes(run, journal, notes, { earlierUndos: left, ...end }))
     if (succeeded && ids.length <= notesPerCommit) return true
   }
 }
 
-/** Makes the run ready for executions that run only these undos. Its owner then gives it its former outcome back. */
+/**
+ * Makes the run ready for executions that run only these undos. Its owner then gives it its former outcome back. A skipped step
+ * is run only if the choice names it, and nothing else.
+ * @param isNamed - the operator has named this step, or the call of an ancestor that has led here.
+ */
 export async function retryUndos(
   member: Participant,
   key: string,
   guard: WriteGuard,
   choice: Choice,
+  isNamed = choice.step !== undefined,
 ): Promise<true | Reason> {
   const { engine, clock } = member
   let hasAskedChild = false
@@ -66,21 +76,34 @@ export async function retryUndos(
     const journal = await readJournal(engine, key, run.row)
     const chosen = chosenIn(journal, run.row, choice)
     const nowMs = clock.wallMs()
-    const handover = await handoverToChild(engine, run, journal, chosen, nowMs)
+    const doubted = isNamed ? [] : chosen.filter((undo) => mayBeUndoneByHand(undo, journal))
+    const sure = chosen.filter((undo) => !doubted.includes(undo))
+    const handover = await handoverToChild(engine, run, journal, sure, nowMs)
     if (handover !== undefined) {
-      warnOfChildUndo(run)
       if (!(await guard.transact(handover.change)).succeeded) continue
-      await retryUndos(member, handover.child, guard, {})
+      await retryUndos(member, handover.child, guard, {}, isNamed)
       hasAskedChild = true
       continue
     }
     const ids = chosen.flatMap(({ id, reason }) => (reason === 'child' ? [] : id))
-    if (ids.length === 0)
+    const skipped = chosen.length > 0 ? [] : skippedIn(journal, state).filter((each) => isStepChosen(each, choice))
+    if (ids.length === 0 && doubted.length > 0 && !hasAskedChild) return 'not-named'
+    if (ids.length + skipped.length === 0 || (hasAskedChild && ids.length === 0))
       return hasAskedChild || (owedUndos.some((undo) => isChosen(undo, choice)) ? 'cannot-undo' : 'nothing-owed')
-    const change = changeWithNotes(run, journal, notesOf(ids.slice(-notesPerCommit), 'requested', nowMs), {
+    if (ids.length === 0 && (choice.step === undefined || skipped.length > 1)) return 'not-named'
+    const notes = [
+      ...notesOf(ids.slice(-notesPerCommit), 'requested', nowMs),
+      ...notesOf(
+        skipped.map(({ id }) => id),
+        'chosen',
+        nowMs,
+      ),
+    ]
+    const step = skipped[0]?.step ?? identityOf(ids.at(-1) as string)
+    const change = changeWithNotes(run, journal, notes, {
       ...outOfQueue(run.row),
       state: enter.ready('undo', nowMs),
-      endedAs: withObjection(state, { reason: 'undoing', step: identityOf(ids.at(-1) as string).name }),
+      endedAs: withObjection(state, { reason: ids.length > 0 ? 'undoing' : 'skipped', step: step.name }),
       seeksUndo: true,
       keepsSlot: false,
       losses: 0,
@@ -91,13 +114,16 @@ export async function retryUndos(
   }
 }
 
-/** No record says whether a `catch` of the parent has already taken the child's work back. */
-function warnOfChildUndo({ key, row }: StoredRun): void {
-  warnOnce(
-    'CARDUMEN_CHILD_UNDO',
-    `retryUndos runs the undos of a child of ${row.functionName}, which may already have undone that work by hand.`,
-    () =>
-      `Check that nothing of the run ${JSON.stringify(key)} is undone twice. Use waiveUndos where the parent has done it.`,
+/** A later step of the parent, as in `catch`, may already have taken its child's work back. No record says whether it has. */
+function mayBeUndoneByHand({ id, reason }: StoredUndo, journal: Journal): boolean {
+  if (reason !== 'child') return false
+  const later = journal.slice(journal.findLastIndex((entry) => entry.kind === 'child' && idOf(entry) === id))
+  return later.some(
+    (entry) =>
+      entry.kind === 'done' &&
+      hasEffect(entry) &&
+      idOf(entry) !== id &&
+      (entry.hasUndo ?? entry.hasOpenUndos ?? entry.undoes) === undefined,
   )
 }
 
@@ -141,9 +167,11 @@ export function changeWithNotes(run: StoredRun, journal: Journal, notes: Journal
 }
 
 function chosenIn(journal: Journal, { state }: RunRow, choice: Choice): StoredUndo[] {
-  return owedIn(journal, state).filter(({ step }) =>
-    isChosen({ step: step.name, occurrence: step.occurrence + 1 }, choice),
-  )
+  return owedIn(journal, state).filter((undo) => isStepChosen(undo, choice))
+}
+
+function isStepChosen({ step }: Pick<StoredUndo, 'step'>, choice: Choice): boolean {
+  return isChosen({ step: step.name, occurrence: step.occurrence + 1 }, choice)
 }
 
 function isChosen(undo: Choice, { step = undo.step, occurrence = undo.occurrence }: Choice): boolean {

@@ -3,6 +3,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import { isRetriedCall } from '../../journal/retried-records.ts'
 import { exclusions } from '../../run-types.ts'
+import { unfinishedHandlerOf } from '../end/failure-handlers.ts'
 import { readableJournal } from '../state/run-parts.ts'
 import type { StoredRun } from '../state/rows.ts'
 import { judgeFamily } from './kept-by-retry.ts'
@@ -20,6 +21,7 @@ export async function retriesSharedChild(
 ): Promise<boolean> {
   if (!isRetriedCall(await readableJournal(engine, parent), call)) return false
   if ((await exclusionOf(engine, child, exclusions)) !== undefined) return false
-  const { refusal, cancellingKeys = [] } = await judgeFamily(engine, child, 'thrown')
+  const { refusal, cancellingKeys = [], handled = [] } = await judgeFamily(engine, child, 'thrown')
+  for (const run of handled) if ((await unfinishedHandlerOf(engine, run)) !== undefined) return false
   return refusal === undefined && cancellingKeys.length === 0
 }

@@ -28,10 +28,15 @@ const messages: Readonly<Record<Reason, string>> = {
   'not-pinned': 'The run is done, or has no pin.',
   'nothing-owed': 'The run owes no such undo.',
   'cannot-undo': 'The records of that step are gone: undo it by hand, and waive its undo.',
+  'not-named':
+    'The run owes a skipped step, or the undo of a child that a later step may have done. Name the one step to run, or waive it.',
+  'late-handler': 'A failure handler could overwrite the success of its run.',
 }
 
+const forcibleReasons: readonly Reason[] = ['cleaned-up', 'child-cleaned-up', 'late-handler']
+
 export function unchangedRun(key: string, reason: Reason): UnchangedRun {
-  return { key, reason, message: messages[reason], canForce: reason === 'cleaned-up' || reason === 'child-cleaned-up' }
+  return { key, reason, message: messages[reason], canForce: forcibleReasons.includes(reason) }
 }
 
 /** @param isOfChild - a descendant of the run is the cause. */
@@ -54,6 +59,11 @@ export function checkChangeOptions({ onUnchanged, unless = [], deadlineMs }: Ret
     throw invalidOption('onUnchanged', onUnchanged, 'a function')
   if (!Array.isArray(unless as unknown)) throw invalidOption('unless', unless, "a list such as ['cancelled', 'forked']")
   for (const each of unless) checkOneOf('unless', each, exclusions)
+}
+
+/** What a retry of this one run leaves out if its caller does not say. A caller who names a cancelled run means it. */
+export function defaultExclusionsOf({ row }: StoredRun): readonly Exclusion[] {
+  return exclusions.filter((each) => each !== row.state.kind)
 }
 
 /** The first exclusion in `unless` that applies to the run, or to a relative whose work a retry would continue. */

@@ -88,8 +88,6 @@ interface ExistingChild {
   /** The step uses an existing run, and this one has no parent whose cancellation or undo could reach it. */
   readonly isShared: boolean
   readonly end: EndedState | undefined
-  /** The parent was retried with `force` after that end. */
-  readonly isForced?: boolean
   /** The step is repeated by a retry of the parent, and a retry of the shared child would need no `force`. */
   readonly isRetried?: boolean
 }
@@ -116,7 +114,6 @@ export function decideChild(parent: string, entry: ChildEntry, existing: Existin
   if (end === undefined) return { kind: 'await' }
   if (isShared)
     return end.kind === 'failed' && existing.isRetried === true ? { kind: 'retry' } : { kind: 'report', end }
-  if (existing.isForced === true && end.retryObstacle?.reason === 'stale') return { kind: 'retry' }
   return end.kind === 'done' || end.mayBeUndone === true ? { kind: 'report', end } : { kind: 'retry' }
 }
 
@@ -270,13 +267,12 @@ async function useOfExisting(
   // A child reports under its own key, so a step that names it by another gets its outcome as that of a shared child.
   const isRenamed = isOwn && child.key !== entry.key
   const isShared = usesExisting && (row.parent === undefined || isRenamed)
-  const isForced = hasEnded(row.state) && row.state.atMs <= (parent.row.forcedAtMs ?? -Infinity)
   const call = await underNameOf(stores.engine, row, spec)
   // Only this step can have started a child under the step's key, even if `carry` gives another value by now.
   const compared = entry.isKeyChosen === true ? call : { ...call, carried: row.carried }
   const fits = usesExisting ? isSameFunction(row, call) : await isSameCall(stores.contents, row, compared)
   const isRetried = isShared && type === 'call' && row.state.kind === 'failed' && (await parent.retries(entry, child))
-  const decision = decideChild(parent.key, entry, { isOwn, fits, isShared, end, isForced, isRetried })
+  const decision = decideChild(parent.key, entry, { isOwn, fits, isShared, end, isRetried })
   if (decision.kind === 'stop') throw decision.error
   if (decision.kind === 'leave') return noChange
   if (decision.kind === 'report') {
@@ -292,7 +288,6 @@ async function useOfExisting(
     const terms = {
       skipsUnasked: false,
       deadlineMs: deadlineMs < Infinity ? deadlineMs : deadlineMsOf(row),
-      ...(isForced && !isShared && { isForced }),
     }
     const awaiting = lent !== undefined && canBorrow(child) ? updateOf(child, lent) : whileUnended(child)
     const condition =
@@ -302,7 +297,7 @@ async function useOfExisting(
   const link = linkOf(parent, entry)
   if (decision.kind === 'retry') {
     const retried = { ...child, row: { ...row, ...lent, parent: link } }
-    return retryOf(retried, atMs, { skipsUnasked: false, deadlineMs, ...(isForced && { isForced }) })
+    return retryOf(retried, atMs, { skipsUnasked: false, deadlineMs })
   }
   if (row.parent?.awaits === true) return unchanged(child)
   // Rewriting the row fences an owner, so the child must be claimed again.

@@ -134,7 +134,7 @@ export class FailureReports {
     await work?.onFailed?.(error, { ...(await this.#workRunOf(key, row)), state })
   }
 
-  /** A retry warns only of the handlers that it finds, and a new start or another attempt of a parent looks for none. */
+  /** A new run under the same key does not wait for the handler of the earlier one. */
   async #reportIfLate(key: string, row: RunRow): Promise<void> {
     const { module, functionName, state } = row
     const handledKey = handledKeyOf({ key, row })

@@ -1,6 +1,5 @@
 /** A failure handler that may act after its run has gone on, and the cause that it gets. */
 import assert from 'node:assert/strict'
-import process from 'node:process'
 import { it } from 'node:test'
 import { isThorough } from '../../../../../test/support/effort.ts'
 import { fc } from '../../../../../test/support/seeded-properties.ts'
@@ -11,6 +10,7 @@ import type { World } from '../../../../simulator/members/world.ts'
 import { nodeSurroundings } from '../../../../simulator/node/surroundings.ts'
 import { testRun } from '../../../../testing/test-run.ts'
 import type { System } from '../../../system.ts'
+import type { UnchangedRun } from '../../run-types.ts'
 import { defineWork } from '../../work/interface.ts'
 
 async function inWorld(direct: (world: World, system: System) => Promise<void>): Promise<void> {
@@ -24,14 +24,10 @@ async function inWorld(direct: (world: World, system: System) => Promise<void>):
 const ways = ['retry', 'forced retry', 'retry of its parent', 'fork', 'new start', 'retry of the handler'] as const
 
 for (const way of ways)
-  it(`a handler that overwrites the success of a ${way} is reported, and one that came first is not`, async ({
-    mock,
-  }) => {
-    const emitted = mock.method(process, 'emitWarning', () => undefined).mock
+  it(`a handler does not overwrite the success of a ${way}, or is reported if that is another run`, async () => {
     for (const isLate of [true, false])
       for (const key of isThorough || way === 'retry' ? ['import', 'long '.repeat(45).trim()] : ['import'])
         await inWorld(async (world, system) => {
-          emitted.resetCalls()
           let isAway = true
           let status = 'in progress'
           const setStatus = (value: string): void => {
@@ -45,7 +41,7 @@ for (const way of ways)
             markFailed: () => step('mark', () => setStatus('failed'), { attempts, backoff: { initialMs: 20_000 } }),
           }
           const defaults = { functions: { load: { onFailure: 'markFailed' } } } as const
-          const work = defineWork('imports', functions, { cleanups: 'declared', defaults })
+          const work = defineWork('imports', functions, { defaults })
           await system.serve(work)
           const { load, parent } = system.open(work)
           const first = await (way === 'retry of its parent' ? parent.start() : load.with({ key }).start())
@@ -54,20 +50,27 @@ for (const way of ways)
           isAway = false
           if (!isLate) await world.sleep(60_000)
 
-          if (way === 'fork') await first.fork('load')
+          const reasons: string[] = []
+          const onUnchanged = ({ reason }: UnchangedRun): unknown => reasons.push(reason)
+          if (way === 'fork')
+            await first
+              .fork('load')
+              .catch(({ message }: Error) => reasons.push(/failure handler/.test(message) ? 'late-handler' : message))
           else if (way === 'new start') await load.with({ key, replace: 'ended' })()
-          else await first.retry({ force: way === 'forced retry' })
+          else await first.retry({ force: way === 'forced retry', onUnchanged })
           await world.sleep(1_000)
-          if (way === 'retry of the handler')
+          if (way === 'retry of the handler' && isLate)
             for await (const run of system.runs.list({ functionName: 'markFailed' }))
-              await system.runs.get(run.key).retry()
+              await system.runs.get(run.key).retry({ onUnchanged })
           await world.sleep(60_000)
 
-          assert.equal(status, isLate ? 'failed' : 'done')
+          const isRefused = isLate && way !== 'forced retry' && way !== 'new start'
+          assert.deepEqual(reasons, isRefused ? ['late-handler'] : [])
+          const hasSucceeded = !isRefused || way === 'retry of the handler'
+          const isOverwritten = isLate && way === 'new start'
+          assert.equal(status, hasSucceeded && !isOverwritten ? 'done' : 'failed')
           const { warning = '' } = await system.runs.get(key).describe()
-          assert.equal(warning.includes('markFailed'), isLate && way !== 'fork', warning)
-          const isEmitted = emitted.calls.some(({ arguments: [text] }) => String(text).includes('markFailed'))
-          assert.equal(isEmitted, isLate && way !== 'new start')
+          assert.equal(warning.includes('markFailed'), isOverwritten, warning)
         })
   })
 

@@ -25,7 +25,7 @@ async function workModule({ durableStep, clock, computer }: ModuleSurroundings, 
         )
         await step.sleep('stay', 1e9)
       } finally {
-        await step('unbook', () => log.push('unbooked'))
+        await step.cleanup(() => durableStep()('unbook', () => log.push('unbooked')))
       }
     },
     /** Its thread is busy while the owner releases the step. */
@@ -65,7 +65,7 @@ async function workModule({ durableStep, clock, computer }: ModuleSurroundings, 
       await step
         .with({ queue })
         .call('child', work.book, 1_000)
-        .catch(() => step('refund', () => log.push('refunded')))
+        .catch(() => step.cleanup(() => durableStep()('refund', () => log.push('refunded'))))
     },
     async ledger(this: void, left: number, sum: number): Promise<number> {
       const step = durableStep()

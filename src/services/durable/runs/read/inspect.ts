@@ -440,7 +440,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
 
 /** A run with all that a replay needs, for a tool that replays it elsewhere. */
 export interface SavedRun
-  extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs'> {
+  extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs' | 'hasPlainCleanups'> {
   readonly module: string
   readonly carried?: Uint8Array | undefined
   /** The function that the run is in, which `step.continueAs` changes. */
@@ -493,6 +493,7 @@ export async function savedRunWith(
     attempt: (row.failures?.count ?? 0) + 1,
     attempts: row.retries?.attempts,
     startedAtMs: row.startedAtMs,
+    hasPlainCleanups: row.skipsPlainSteps !== true,
     ...(row.carried && { carried: row.carried }),
   }
   if (isUntouched(row)) return { ...head, input: new Uint8Array(0), journal: [] }

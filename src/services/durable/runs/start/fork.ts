@@ -5,12 +5,10 @@
  * executes a partial copy, and the sweep removes it after a crash.
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
-import { warn } from '../../../../base/option-checks.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
 import type { Recorded } from '../../journal/retried-records.ts'
-import { warningCode, warningText } from '../../journal/objection-rules.ts'
 import { withReadingsOfFork } from '../../journal/recorded-readings.ts'
 import { JournalView } from '../../journal/journal-view.ts'
 import { changeOfRun, firstRow, reservedRow, startOf, together, updateOf, writeOf } from '../state/run-transactions.ts'
@@ -30,7 +28,7 @@ import {
   type StoredRun,
   unknownRun,
 } from '../state/rows.ts'
-import { lateHandlerCode, warningOfHandlers } from '../control/late-handlers.ts'
+import { unsettledHandlerOf } from '../control/late-handlers.ts'
 import { isSameCall } from '../state/same-call.ts'
 import { type KeptUndos, undosKeptByFork } from './kept-by-fork.ts'
 import type { Started, StartParts } from '../create/run-creation.ts'
@@ -67,13 +65,12 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     const kept = fork.input === undefined ? recordsBefore(view, from) : []
     const undos = undosKeptByFork(source, view, kept, fork.isForced, clock.wallMs())
     const entries = entriesOf(kept, undos.notes, journal, clock.wallMs())
+    const handler = await unsettledHandlerOf(parts, source, fork.isForced, guard)
+    if (handler !== undefined) throw new CardumenError('option-invalid', handler)
     if (fork.input === undefined) await guard.write(() => versions.adopt(source.row.module))
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
     if (!(await copy(parts, fork, source, entries, undos, guard))) continue
     await releaseFailure(engine, source, guard)
-    if (undos.doubt !== undefined) warn(warningCode, warningText(key, undos.doubt))
-    const handlerWarning = await warningOfHandlers(engine, source)
-    if (handlerWarning !== undefined) warn(lateHandlerCode, handlerWarning)
     return { isNew: true, runId: startId }
   }
 }
@@ -116,7 +113,7 @@ function recordsBefore(view: JournalView<StoredEntry>, { step, occurrence }: For
   const endPosition = inForce.some(({ entry }) => isChosen(entry)) ? Infinity : journal.findIndex(isChosen)
   const before = inForce.slice(0, end === -1 ? undefined : end).filter(({ position }) => position < endPosition)
   const ended = new Set(before.flatMap(({ id, entry }) => (entry.kind === 'done' || entry.kind === 'failed' ? id : [])))
-  return before.filter(({ id }) => ended.has(id))
+  return before.filter(({ id, entry }) => ended.has(id) && !('isPassedOver' in entry))
 }
 
 function entriesOf(
@@ -195,7 +192,8 @@ async function copy(
     tail: grown.row.tail,
     hasUndos: grown.row.hasUndos,
     versions: entries.length > 0 ? versions : [],
-    ...(undos.doubt && { warning: warningText(key, undos.doubt) }),
+    // The records may be those of plain cleanups.
+    skipsPlainSteps: entries.length > 0 ? source.skipsPlainSteps : first.skipsPlainSteps,
   }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })
   const start = changeOfRun(writeOf({ key, row: unfinished, version }, row))

@@ -16,8 +16,6 @@ import { sharingOf } from '../undos/shared-steps.ts'
 const unmarkedStepsMax = 256
 
 export interface KeptUndos {
-  /** Set if the fork gets a warning. */
-  readonly doubt: Fate | undefined
   /** These follow the kept records in the fork's journal. */
   readonly notes: readonly StoredEntry[]
   /** The change to commit with the start of the fork. */
@@ -34,8 +32,7 @@ export function undosKeptByFork(
 ): KeptUndos {
   const journal = view.entries
   const { objection, lost } = judgeFork(view, endOf(source.row), kept)
-  const ruling = isForced ? 'accept' : rulingOn('fork', objection)
-  if (objection !== undefined && ruling === 'refuse') throw refusalOf(objection)
+  if (objection !== undefined && !isForced && rulingOn('fork', objection) === 'refuse') throw refusalOf(objection)
   const successes = kept.filter(({ entry }) => entry.kind === 'done' && entry.undoes === undefined)
   const usable = new Set(successes.flatMap(({ id }) => (lost.has(id) ? [] : id)))
   // A run that is repeating its undos has an owner, and keeps all that it owes.
@@ -47,14 +44,8 @@ export function undosKeptByFork(
   const dropped = new Set([...lost, ...marked])
   for (const entry of journal) if (isNote(entry, 'dropped') && usable.has(idOf(entry))) dropped.add(idOf(entry))
   for (const id of ids) dropped.delete(id)
-  const keptStale = new Set(kept.flatMap(({ id }) => (!isForced && view.ledger.stale.has(id) ? id : [])))
   return {
-    doubt: ruling === 'warn' ? objection : undefined,
-    notes: [
-      ...notesOf([...keptStale], 'stale', nowMs),
-      ...notesOf(noted, 'open', nowMs),
-      ...notesOf([...dropped], 'dropped', nowMs),
-    ],
+    notes: [...notesOf(noted, 'open', nowMs), ...notesOf([...dropped], 'dropped', nowMs)],
     async changeFor(engine, fork) {
       if ((endOf(source.row)?.kind ?? 'done') !== 'done')
         return ids.length === 0 ? noChange : changeWithNotes(source, journal, notesOf(ids, 'passed', nowMs))

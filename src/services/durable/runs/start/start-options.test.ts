@@ -42,10 +42,13 @@ function moduleOf(log: string[]): ModuleFactory {
         const step = currentStep()
         await step('reserve', () => log.push('reserve'))
         try {
-          await step('charge', ({ signal }) => work(2_000, signal), options)
+          await step('charge', ({ signal }) => work(2_000, signal).then(() => signal.throwIfAborted()), options)
         } catch (error) {
-          await step.sleep('pause', 600)
-          await step('undo', () => log.push('undo'))
+          await step.cleanup(async () => {
+            const cleanup = currentStep()
+            await cleanup.sleep('pause', 600)
+            await cleanup('undo', () => log.push('undo'))
+          })
           throw error
         }
         await step('ship', () => log.push(`ship in attempt ${step.run.attempt}`))

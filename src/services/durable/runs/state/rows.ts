@@ -243,6 +243,8 @@ export interface RunRow extends RunSpec {
     | undefined
   /** Stored before the first step begins, because a step has no record until it ends. With `declaresSteps`, the claim does that. */
   readonly hasSteps?: true | undefined
+  /** Only `step.cleanup` and undos begin after a cancellation. Unset in older rows, whose plain steps may be cleanups too. */
+  readonly skipsPlainSteps?: true | undefined
   /** The run has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true | undefined
   /** The call from `step.continueAs`, which replaces the call in `RunSpec`. */
@@ -253,12 +255,10 @@ export interface RunRow extends RunSpec {
   readonly hasShortKeys?: true
   /** A sentence that names the steps that were unfinished when the function returned. */
   readonly unfinished?: string | undefined
-  /** Why a retry or fork was accepted only with a warning. */
+  /** Says that a failure handler of an earlier run with this key has ended after this one. Older rows have other warnings too. */
   readonly warning?: string
   /** The length of the run's latest deadline, once a retry has moved or dropped that. */
   readonly deadlineMs?: number | undefined
-  /** When the run was last retried with `force`. That also applies to the children that had ended by then. */
-  readonly forcedAtMs?: number
   /** Replaces `job` while the run cleans up, because a cleanup does not wait in the queue. */
   readonly formerJob?: JobPlacement | undefined
   /** The queue had `keepSlot` when the job was last claimed. */
@@ -326,6 +326,7 @@ export function emptyRow(
     retries: undefined,
     tags: undefined,
     hasSteps: undefined,
+    skipsPlainSteps: true,
     hasOutput: undefined,
     recorded: undefined,
     recordedBy: undefined,
@@ -475,6 +476,7 @@ export type PackedDetails = readonly [
   hasSteps: true | null,
   recorded: readonly [atMs: number, members: readonly string[]] | null,
   recordedBy: string | null,
+  skipsPlainSteps?: true | null,
 ]
 
 export const stateCodes = { ready: 0, running: 1, done: 2 } as const
@@ -545,6 +547,7 @@ function unpackedRow(packed: PackedDetails, facts: RunFacts, input: StoredValue)
   row.startId = packed[8] ?? undefined
   row.hasSteps = packed[10] ?? undefined
   row.recordedBy = packed[12] ?? undefined
+  row.skipsPlainSteps = packed[13] ?? undefined
   if (recorded) row.recorded = { atMs: recorded[0], members: recorded[1] }
   if (retries) {
     const { 0: attempts, 1: initialMs, 2: factor, 3: maxMs, 4: jitter } = retries

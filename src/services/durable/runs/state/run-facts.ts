@@ -42,6 +42,7 @@ const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
   'hasSteps',
   'recorded',
   'recordedBy',
+  'skipsPlainSteps',
 ])
 
 /** @param before - the row that is stored now. Its arguments are not written again. */
@@ -68,6 +69,7 @@ function detailsOf(row: RunRow): Uint8Array {
     row.hasSteps ?? null,
     recorded ? [recorded.atMs, recorded.members] : null,
     row.recordedBy ?? null,
+    row.skipsPlainSteps ?? null,
   ] satisfies PackedDetails)
 }
 

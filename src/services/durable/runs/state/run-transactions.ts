@@ -200,7 +200,6 @@ export interface RetryMode {
   /** A new deadline, counted from the retry. Infinity removes the deadline. */
   readonly deadlineMs?: number | undefined
   readonly skipsUnasked: boolean
-  readonly isForced?: true
 }
 
 /** The deadline of a retried run. Without a new one, a deadline that has passed no longer applies. */
@@ -233,7 +232,6 @@ export function retryOf(
     obstructedAtMs: undefined,
     owedUndos: undefined,
     seeksUndo: undefined,
-    ...(mode.isForced && { forcedAtMs: atMs }),
     ...(run.row.keepsSlot === true && { keepsSlot: false }),
     ...(formerJob && { job: formerJob, formerJob: undefined }),
   })

@@ -1,12 +1,13 @@
 /**
- * What a run owes: the undos that should have run and have not succeeded. The journal decides that. The row repeats the
- * first few, which gives the run the flag `owing` and keeps it from being removed.
+ * What a run owes: the undos that should have run and have not succeeded, and the steps that a cancellation has skipped. The
+ * journal decides that. The row repeats the first few, which gives the run the flag `owing` and keeps it from being removed.
  */
 import type { Engine } from '../../../../platform/engine.ts'
-import type { RetryVerdict, UndoNote } from '../../../../platform/journal.ts'
+import type { RetryVerdict, StepIdentity, UndoNote } from '../../../../platform/journal.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 import { identityOf, idOf } from '../../journal/entries.ts'
 import { type Objection, verdictOf } from '../../journal/objection-rules.ts'
+import type { SkippedStep } from '../../journal/skip-ledger.ts'
 import { type OpenUndo, UndoLedger } from '../../journal/undo-ledger.ts'
 import type { OwedUndo, RunSummary } from '../../run-types.ts'
 import { failureTextOf } from '../state/run-failure-text.ts'
@@ -35,10 +36,18 @@ export function owedIn(journal: Journal, state: RunRow['state']): StoredUndo[] {
   return openUndosOf(journal).filter(({ reason }) => reason === 'failed')
 }
 
+/** A run that has not ended may still get another attempt at these steps. */
+export function skippedIn(journal: Journal, state: RunRow['state']): SkippedStep<StoredValue>[] {
+  return hasEnded(state) ? new UndoLedger<StoredValue>(journal).skips.open : []
+}
+
 /** The field `owedUndos` of a row. */
 export function listOfOwed(journal: Journal, row: Pick<RunRow, 'state' | 'earlierUndos'>): RunRow['owedUndos'] {
   const { state, earlierUndos = [] } = row
-  const own = owedIn(journal, state).slice(0, listedMax).map(describeUndo)
+  const own = [
+    ...describeSkipped(skippedIn(journal, state)),
+    ...owedIn(journal, state).slice(0, listedMax).map(describeUndo),
+  ]
   return listed(hasEnded(state) && state.kind !== 'done' ? [...own, ...earlierUndos] : own)
 }
 
@@ -47,7 +56,8 @@ export async function allOwedUndos(engine: Engine, { key, owedUndos = [] }: RunS
   const run = owedUndos.length < listedMax ? undefined : await readRun(engine, key)
   if (run === undefined) return owedUndos
   const { state, endedAs = state, earlierUndos = [] } = run.row
-  const own = owedIn(await readJournal(engine, key, run.row), endedAs).map(describeUndo)
+  const journal = await readJournal(engine, key, run.row)
+  const own = [...describeSkipped(skippedIn(journal, endedAs)), ...owedIn(journal, endedAs).map(describeUndo)]
   return hasEnded(endedAs) && endedAs.kind !== 'done' ? [...own, ...earlierUndos] : own
 }
 
@@ -68,8 +78,28 @@ export function listed(undos: readonly OwedUndo[]): RunRow['owedUndos'] {
   return undos.length === 0 ? undefined : undos.slice(0, listedMax)
 }
 
-function describeUndo({ step: { name, occurrence }, reason, error }: StoredUndo): OwedUndo {
-  const label = JSON.stringify(name) + (occurrence === 0 ? '' : ` (number ${occurrence + 1})`)
+/** All skipped steps are one item, which has the name of the first. */
+function describeSkipped(skipped: readonly SkippedStep<StoredValue>[]): OwedUndo[] {
+  if (skipped[0] === undefined) return []
+  const { step, error } = skipped[0]
+  // A refund may follow a long loop.
+  const labels = skipped.map((each) => numberedNameOf(each.step))
+  const names = labels.length > 2 * wordedMax ? labels.toSpliced(wordedMax, labels.length - 2 * wordedMax, '…') : labels
+  const advice =
+    error === undefined
+      ? 'Run a step that is needed by its name, and waive the rest.'
+      : `The step ${numberedNameOf(step)} was then run, and has failed: ${failureTextOf(error)}`
+  const message = `A cancellation skipped ${names.join(', ')}. ${advice}`
+  return [{ step: step.name, occurrence: step.occurrence + 1, reason: 'skipped', message }]
+}
+
+function numberedNameOf({ name, occurrence }: StepIdentity): string {
+  return JSON.stringify(name) + (occurrence === 0 ? '' : ` (number ${occurrence + 1})`)
+}
+
+function describeUndo({ step, reason, error }: StoredUndo): OwedUndo {
+  const { name, occurrence } = step
+  const label = numberedNameOf(step)
   const message = {
     open: `The undo of step ${label} has not run to its end.`,
     unknown: `The step ${label} may have taken effect, and was not undone.`,
