@@ -19,6 +19,7 @@ import { testRun } from '../../src/testing/test-run.ts'
 import { Ledger, type Wait } from './ledger.ts'
 import { compile, type Functions, type Launch, type Outside, type Release } from './source.ts'
 import { editedIn, flat, type Incident, isBreaking, type Trial } from './trials.ts'
+import { step } from '../../src/node/jobs/imported-step.ts'
 
 export const paths = ['by name', 'in a module', 'as a job', 'under testRun'] as const
 export type Path = (typeof paths)[number]
@@ -76,9 +77,15 @@ function messagesOf({ program }: Trial): string[] {
   return receivers.map(({ name }) => name)
 }
 
-function functionsOf({ program }: Trial, release: Release, act: Outside['act'], launch: Launch): Functions {
+function functionsOf(
+  { program }: Trial,
+  release: Release,
+  act: Outside['act'],
+  launch: Launch,
+  read: Outside['read'] = () => undefined,
+): Functions {
   let draws = 0
-  return compile(program, release, { act, launch, random: () => ++draws })
+  return compile(program, release, { act, launch, read, random: () => ++draws })
 }
 
 class Simulation implements Played {
@@ -246,9 +253,17 @@ async function playUnderTest(trial: Trial): Promise<Played> {
     ledger.expect(false, 'program', `unhandled rejection: ${messageOf(error)}`),
   )
   const pause = (): Promise<void> => nextTurn()
+  const readings = new Map<string, string>()
+  // A simulation refuses these.
+  const read = (place: string): void => {
+    const values = `${Temporal.Now.instant().toString()} ${Date.now()} ${Math.random()} ${crypto.randomUUID()}`
+    // Another attempt reads anew after the steps that it repeats.
+    const first = step.run.attempt === 1 ? readings.getOrInsert(`${step.run.key} ${place}`, values) : values
+    ledger.expect(values === first, 'a replay reads the same', `${place} has read ${first} and ${values}`)
+  }
   const { main } = defineWork(
     'flows',
-    functionsOf(trial, 1, (...args) => ledger.act(pause, ...args), pause),
+    functionsOf(trial, 1, (...args) => ledger.act(pause, ...args), pause, read),
   )
   const system = {
     runs: { get: (to: string) => ({ send: (name: string, value: unknown) => run.send(name, value, { to }) }) },

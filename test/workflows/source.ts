@@ -20,6 +20,8 @@ export interface Outside {
   act(context: StepContext, run: number, label: string, act?: Act): Promise<string>
   readonly launch: Launch
   random(): number
+  /** Reads the time and random values, which must be the same whenever the function passes this place. */
+  read(place: string): void
 }
 
 /** The functions of a program, besides those of its children. `run` counts the runs under the key. */
@@ -58,7 +60,8 @@ function declarationOf({ kind, name, inner }: Statement, release: Release): stri
 }
 
 function functionOf(block: readonly Statement[], release: Release): string[] {
-  return ['const seen = {}', ...block.flatMap((each) => linesOf(each, release)), 'return seen']
+  const read = ({ name }: Statement): string => `read('${name}')`
+  return ['const seen = {}', ...block.flatMap((each) => [read(each), ...linesOf(each, release)]), 'return seen']
 }
 
 function linesOf(statement: Statement, release: Release): string[] {
