@@ -13,9 +13,9 @@ const warningsMax = 256
 const warned = new Set<string>()
 const shownCharactersMax = 64
 
-/** As instants, these are in 2020 and 2065. Durations of 50 and 100 years, which stand for "never", lie outside. */
+/** As instants, these are in 2020 and 2039. Durations of 50 years and of 70 or more, which stand for "never", lie outside. */
 const presentMsMin = 1.6e12
-const presentMsMax = 3e12
+const presentMsMax = 2.2e12
 /** An instant in 1973. A duration of up to three years is smaller. */
 const plausibleInstantMsMin = 1e11
 

@@ -1,3 +1,4 @@
+/** A fingerprint is the same for the same code, and changes with what a schema accepts or gives. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
