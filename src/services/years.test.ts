@@ -75,7 +75,7 @@ it('in a year, only the rows of objects and locks that were never destroyed pile
     audit: 5,
     'object/row': 1,
     place: 2,
-    'place-origin': 1,
+    'place-origin': 2,
     row: 2,
   })
 })

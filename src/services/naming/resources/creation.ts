@@ -57,6 +57,7 @@ import {
   type ResourceRow,
 } from './rows.ts'
 
+const lockKinds: readonly ResourceKind[] = ['lock', 'semaphore', 'leader']
 const idBytes = 16
 const foldersRememberedMax = 1_024
 /** The installs of one batch share a commit where the engine allows it. Other changes of the directory wait behind them. */
@@ -203,7 +204,8 @@ export class Creations {
     const writes = reuses.flatMap((reuse): Operation[] => {
       const { id, kind, object, earlier, origin, hasState, isRestored } = reuse
       const found = predecessors.get(reuse)
-      if (found === undefined) return []
+      // A lock and its kin store nothing, and their first path must lead to them wherever they have moved.
+      if (found === undefined || (found.hasMoved && lockKinds.includes(kind))) return []
       if (found.hasMoved || (hasState && !isRestored && isLeftBehind(kind, origin))) {
         successions.set(object, found.hasMoved ? wouldShare(reuse) : wouldInherit(reuse))
         const keys = earlier === undefined ? [resourceKeyOf(object), originKeyOf(id)] : [resourceKeyOf(object)]

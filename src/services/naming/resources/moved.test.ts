@@ -239,7 +239,7 @@ describe('the path of a removed name', () => {
 
   it('without state is free, and no earlier capability reaches its next owner', () =>
     play(async (system) => {
-      for (const kind of kindsWithState) {
+      for (const kind of [...kindsWithState, 'lock', 'semaphore', 'leader'] as const) {
         const { capability } = await restarted(system).open('/x', kind, 'modify')
         await system.directory.remove('/x')
         await Promise.all([1, 2, 3].map(() => restarted(system).open('/x', kind, 'modify')))

@@ -30,11 +30,6 @@ export function resourceKeyOf(object: number): string {
   return resourcePrefix + object
 }
 
-/** A lock and its kin store nothing, and their first path must lead to them wherever they have moved. */
-function hasOrigin({ kind }: ResourceRow): boolean {
-  return kind !== 'lock' && kind !== 'semaphore' && kind !== 'leader'
-}
-
 export function originKeyOf(id: string): string {
   return `place-origin/${id}`
 }
@@ -67,7 +62,7 @@ export async function addResources<Row extends ResourceRow>(
       firstObject + Math.min(random.below(2 ** 20) * 2 ** 20 + random.below(2 ** 20), objectCount - rows.length)
     const added = rows.map((row, at) => ({ ...row, object: first + at, earlier: origins.get(originKeyOf(row.id)) }))
     // Two spellings of one path give the same id.
-    const newIds = [...new Set(added.filter((row) => hasOrigin(row) && row.earlier === undefined).map(({ id }) => id))]
+    const newIds = [...new Set(added.filter((row) => row.earlier === undefined).map(({ id }) => id))]
     const puts = [...added.map((row) => putResource(row.object, row)), ...newIds.map((id) => putOrigin(id, directory))]
     const { succeeded } = await engine.transact({
       conditions: puts.map(({ key }) => ({ kind: 'absent', key })),
@@ -78,7 +73,7 @@ export async function addResources<Row extends ResourceRow>(
   }
 }
 
-export function putResource(object: number, row: ResourceRow): Operation {
+function putResource(object: number, row: ResourceRow): Operation {
   return { kind: 'put', key: resourceKeyOf(object), value: encodeResource(row) }
 }
 
