@@ -1,5 +1,5 @@
 /** The shop's logic. Every member runs all of it, so any one of them can die. */
-import type { System } from 'cardumen'
+import { isCardumenError, type System } from 'cardumen'
 import type { z } from 'zod'
 import { Account, Ledger, type Order, prices, type Sale, Sales, Stock } from './contracts.ts'
 
@@ -33,7 +33,7 @@ export async function openShop(system: System, outbox: string): Promise<void> {
 /** Safe to repeat, and must be repeated after an error: the sale may be committed but not published yet. */
 export async function placeOrder(system: System, order: z.infer<typeof Order>): Promise<Sale | { refused: string }> {
   const sale = { ...order, cents: prices[order.product] }
-  const outcome = await system.transaction(
+  const selling = system.transaction(
     async (tx) => {
       const account = tx.open(Account, `/shop/accounts/${order.account}`)
       const stock = tx.open(Stock, `/shop/stock/${order.product}`)
@@ -45,11 +45,13 @@ export async function placeOrder(system: System, order: z.infer<typeof Order>): 
     },
     { key: `order-${order.id}` },
   )
+  const outcome = await selling.catch((error: unknown) => {
+    if (isCardumenError(error, 'key-reused')) return { refused: 'another order has this id' }
+    throw error
+  })
   if (!('id' in outcome)) return outcome
   await system.publish(Sales, outcome, { id: outcome.id, key: outcome.account })
-  // A transaction's key returns the first result, whatever the function would do now.
-  const isSameOrder = outcome.account === order.account && outcome.product === order.product
-  return isSameOrder ? outcome : { refused: 'another order has this id' }
+  return outcome
 }
 
 /** The members share one subscription. A sale may arrive twice, and the key books it once. */
