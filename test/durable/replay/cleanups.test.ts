@@ -379,6 +379,11 @@ describe('the steps that a run owes', () =>
       events: ['cancel', runs('find'), runs('refund-find'), runs('close')],
       log: 'find refund-find close cancelled',
     },
+    'include a sleep, which may hide a refund': {
+      main: ({ act, wait }) => wait().catch(() => step.sleep('settle', 5_000).then(() => act('refund'))),
+      events: ['cancel', runs('settle'), runs('refund')],
+      log: 'refund cancelled',
+    },
     'stay owed if they fail': {
       main: ({ flaky, wait }) => wait().catch(flaky),
       events: ['cancel', runs('flaky')],
@@ -461,11 +466,11 @@ describe('a step that a cancellation skips', () =>
       log: 'work cancelled',
       error: /The run did not begin "unlock"\.$/,
     },
-    'is only in the error if it is a pause after an error': {
-      main: ({ wait }) => wait().catch(() => step.sleep('back off', 1_000)),
+    'is only in the error if it waits for a message': {
+      main: ({ wait }) => wait().catch(wait),
       events: ['cancel'],
       log: 'cancelled',
-      error: /The run did not begin "back off"\.$/,
+      error: /The run did not begin "go"\.$/,
     },
     'is no problem in a branch that has only waited for its turn': {
       main({ act, flaky }) {

@@ -58,7 +58,14 @@ function play(name: string, limits: QueueOptions, director: (bed: Bed) => Promis
               if (shape === 'repeats a step' || shape === 'postpones')
                 await step('push', failOnce, { attempts: 2, backoff: { initialMs: 20_000 } })
               if (shape === 'sleeps' || shape === 'lingers') await step.sleep('nap', shape === 'sleeps' ? 2_000 : 1e9)
-              if (shape === 'cleans up') await step.sleep('nap', 1e9).catch(() => step.sleep('undo', 3_000))
+              if (shape === 'cleans up')
+                await step.sleep('nap', 1e9).finally(() =>
+                  step.cleanup(async () => {
+                    const cleanup = durableStep?.() ?? assert.fail()
+                    await cleanup.sleep('undo', 3_000)
+                    await cleanup('undone', () => void notes.push(`-${label}`))
+                  }),
+                )
               const call = (child: string) => step.with({ queue: path }).call(child, work, label + child, 'sleeps')
               if (shape === 'calls') await Promise.all(['1', '2'].map(call))
               if (shape in childOptions)

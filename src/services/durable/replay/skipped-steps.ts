@@ -3,11 +3,11 @@
  *
  * Code that knows of its cancellation asks for a step only in reaction, as in `catch`. The run owes such a step
  * (`../journal/skip-ledger.ts`). Code whose body has just succeeded does not know. Its next step is usually ordinary work, but
- * may be in a `finally`, so the run's error names it. So it does a wait, which has no effect: a loop that pauses after any
- * error is sound.
+ * may be in a `finally`, so the run's error names it. So it does a receive, since a run that has ended takes no
+ * message. A sleep is owed although it has no effect, because a refund may come after it.
  */
 import type { StepIdentity } from '../../../platform/journal.ts'
-import { hasEffect, idOf } from '../journal/entries.ts'
+import { idOf } from '../journal/entries.ts'
 import type { Cancellable } from './cancellable.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import type { Branch } from './live-steps.ts'
@@ -38,7 +38,7 @@ export class SkippedSteps {
    */
   add(step: StepIdentity, request: StepRequest, cancelled: Cancellable | Branch): StepIdentity | undefined {
     const { name } = step
-    if (!hasEffect(step) || !knowsOfCancellation(cancelled)) {
+    if (step.type === 'receive' || !knowsOfCancellation(cancelled)) {
       this.#others.add(name)
       // The refusal tells the code, but only after the steps that it asks for together with this one.
       void Promise.resolve().then(() => (cancelled.wasTold = true))
