@@ -3,7 +3,7 @@
  * steps. All other code gets what it would get without this.
  *
  * `new Date()` can be seen only through a stand-in for `Date`, but libraries compare that class by identity. So the global is
- * a getter, and only a function between its steps gets the stand-in. A test's fake clock or mock may replace any of these at
+ * a getter, and only a function between its steps gets the stand-in; a job without steps does not. A test's fake clock or mock may replace any of these at
  * any time. The next run wraps it like the original, and its removal takes the wrapper with it.
  */
 import nodeCrypto from 'node:crypto'
@@ -108,7 +108,12 @@ function wrapMethod(source: Source): void {
 
 function wrapDate(): void {
   let present = readOwn(() => Date)
-  dateGetter = () => (currentReadings() === undefined ? present : standInOf(present))
+  dateGetter = () => {
+    const readings = currentReadings()
+    if (readings?.keepsRealDate === false) return standInOf(present)
+    readings?.onRealDateUsed(readOwn(() => new present().getTime()))
+    return present
+  }
   const set = (value: DateConstructor): void => void (present = value)
   Reflect.defineProperty(globalThis, 'Date', { get: dateGetter, set, configurable: true })
 }
@@ -118,7 +123,7 @@ function wrapConstructorOfDates(): void {
   const { prototype } = Date
   let present = prototype.constructor as DateConstructor
   Reflect.defineProperty(prototype, 'constructor', {
-    get: () => (currentReadings() === undefined ? present : standInOf(present)),
+    get: () => (currentReadings()?.keepsRealDate === false ? standInOf(present) : present),
     set(this: object, value: DateConstructor) {
       if (this === prototype) present = value
       else Reflect.defineProperty(this, 'constructor', { value, writable: true, enumerable: true, configurable: true })

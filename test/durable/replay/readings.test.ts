@@ -194,6 +194,28 @@ it('a date behaves as usual in a run, and other code has the original class', as
   assert.deepEqual([Math.random.name, Math.random.length], ['random', 0])
 })
 
+it('a job without steps has the original class, for the libraries that have saved it', async () => {
+  const job = () => [step.run.attempt, Date === SavedDate, new Date().constructor === SavedDate]
+  assert.deepEqual(await testRun(job).result(), [1, true, true])
+  assert.deepEqual(resultOf(await new VirtualRun(job).finish({ isUntouched: true })), [1, true, true])
+})
+
+it('a function that takes its steps through a helper reads the same time in a replay', async (test) => {
+  test.mock.timers.enable({ apis: ['Date'], now: 1_000 })
+  const seen: number[][] = []
+  async function main(): Promise<void> {
+    seen.push([new Date().getTime(), Date.now()])
+    await steps.body('first')
+    await steps.sleep('rest')
+  }
+  const run = new VirtualRun(main)
+  resultOf(await run.finish())
+  test.mock.timers.setTime(9_000)
+  await run.finish()
+  assert.ok(seen.length > 1)
+  for (const times of seen) assert.deepEqual(times, [1_000, 1_000])
+})
+
 it('fake timers and mocks reach a run, and leave nothing behind', async (test) => {
   async function main(): Promise<unknown[]> {
     const before = [Date.now(), Math.random()]

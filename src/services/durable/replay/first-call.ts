@@ -87,7 +87,12 @@ class FirstCall implements ThreadExecution {
   /** They stay in memory, unless the function takes a step. */
   get readings(): Readings | undefined {
     if (this.#replayer !== undefined) return this.#replayer.readings
-    return this.#isEnded ? undefined : (this.#readings ??= new Readings())
+    if (this.#isEnded || this.#called === undefined) return undefined
+    if (this.#readings === undefined) {
+      this.#readings = new Readings()
+      this.#readings.onFirstCall(this.#called)
+    }
+    return this.#readings
   }
 
   onWrite(name: string): void {

@@ -7,7 +7,7 @@
  */
 import type { Entry, StretchRecord } from '../../../platform/journal.ts'
 import { stretchesInForce } from '../journal/recorded-readings.ts'
-import { Stretch } from './stretch.ts'
+import { readingsMax, Stretch } from './stretch.ts'
 
 /** How the function has got an outcome. */
 export interface Delivery {
@@ -18,7 +18,14 @@ export interface Delivery {
   readonly insertedAfter: string | undefined
 }
 
+/** The uses of `step` that a job without steps has no need of. */
+const useOfSteps = /\bstep\b(?!\.(?:run|log|signal|now|within|progress)\b)/
+/** By function: whether its text takes steps, or one of its runs in this thread has. */
+const takesSteps = new WeakMap<object, boolean>()
+
 export class Readings {
+  /** Set while the function seems to be a job without steps. */
+  #job: { readonly target: object; readonly timesMs: number[] } | undefined
   #after = ''
   #passedAtMs: number | undefined
   /** Whether records were left when the stretch began. Only then can a step be inserted into it. */
@@ -41,6 +48,26 @@ export class Readings {
     this.#passedAtMs ??= beganAtMs
   }
 
+  /** Call this before a function begins that has no records. */
+  onFirstCall(target: object): void {
+    if ((this.#recorded ?? this.#ofEarlierRound) !== undefined) return
+    if (!takesSteps.getOrInsertComputed(target, () => useOfSteps.test(String(target))))
+      this.#job = { target, timesMs: [] }
+  }
+
+  /**
+   * A job without steps runs all kinds of libraries, and some compare `Date` by identity. So it gets the real class. If it
+   * takes a step after all, the times at which it has reached for that class are recorded as its readings.
+   */
+  get keepsRealDate(): boolean {
+    return this.#job !== undefined
+  }
+
+  onRealDateUsed(nowMs: number): void {
+    const timesMs = this.#job?.timesMs
+    if (timesMs !== undefined) timesMs[Math.min(timesMs.length, readingsMax - 1)] = nowMs
+  }
+
   /** Created on first use, since most stretches read nothing. */
   get stretch(): Stretch {
     return (this.#current ??= this.#open())
@@ -59,6 +86,8 @@ export class Readings {
   /** The function gets this outcome next. An inserted step splits a stretch, which goes on after it with its old values. */
   onOutcome(id: string, { isReplayed, passedAtMs, insertedAfter }: Delivery): void {
     this.#noteChange()
+    if (this.#job !== undefined) takesSteps.set(this.#job.target, true)
+    this.#job = undefined
     if (this.#current !== undefined && this.#isBehind) (this.#left ??= new Map()).set(this.#after, this.#current)
     if (insertedAfter === undefined) {
       if (!isReplayed) this.#recorded?.delete(id)
@@ -81,6 +110,7 @@ export class Readings {
   }
 
   #noteChange(): void {
+    for (const timeMs of this.#job?.timesMs.splice(0) ?? []) this.stretch.timeMs(timeMs)
     if (this.#current?.isChanged !== true) return
     this.#current.isChanged = false
     this.#changed ??= new Set()

@@ -468,7 +468,9 @@ export class Replayer {
     this.#call.onCalled(target)
     this.#attemptTimer ??= timer
     this.#target = target
-    if (!this.#history.journal.some((entry) => 'type' in entry && entry.kind !== 'undo')) this.#moveTo('start')
+    if (this.#history.journal.some((entry) => 'type' in entry && entry.kind !== 'undo')) return
+    this.#moveTo('start')
+    this.#readings.onFirstCall(target)
   }
 
   /** Moves to a position that is not in the journal yet. For a body, `onAttempt` has already told the output. */
