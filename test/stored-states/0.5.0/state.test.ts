@@ -134,6 +134,9 @@ itOpens('0.5.0', ['sqlite', 'postgres', 'backup'], async (state) => {
     await serveAccounts(system)
     for (const path of ['/accounts/ana', '/branch/ben'])
       await assert.rejects(system.open(Account, path).pay(1), { code: 'name-clash' })
+    // Its name was removed, so the state waits for the upgrade step of the changelog.
+    await assert.rejects(system.open(Account, '/accounts/eva').pay(1), { code: 'name-clash' })
+    await cardumen('enter', '--restore', '/accounts/eva')
     for (const path of ['/accounts/anna', '/closed/ben', '/accounts/eva'])
       assert.equal(await system.open(Account, path).pay(1), 6)
   })
