@@ -84,15 +84,28 @@ export function copyOfState(bytes: Uint8Array): unknown {
   return decode(new Uint8Array(bytes))
 }
 
-/** A copy for reads to share. JavaScript cannot freeze the contents of a Map, a Set, a Date or a typed array. */
+/** A copy for reads to share. JavaScript cannot freeze the contents of a typed array. */
 export function frozenState(bytes: Uint8Array): unknown {
   const state = copyOfState(bytes)
   freeze(state)
   return state
 }
 
+// oxlint-disable-next-line no-restricted-globals -- this reads no time
+const containers = [Map, Set, Date]
+const changingMethods = containers
+  .flatMap(({ prototype }) => Object.getOwnPropertyNames(prototype))
+  .filter((name) => /^(?:set|add$|delete$|clear$|getOrInsert)/.test(name))
+/** `Object.freeze` does not reach the contents of a Map, a Set or a Date, so these hide the methods that change them. */
+const refusedChanges = Object.fromEntries(changingMethods.map((name) => [name, { value: refuseChange }]))
+
+function refuseChange(): never {
+  throw new TypeError('An operation with reads: true cannot change the state. Change a copy, or remove that option.')
+}
+
 function freeze(value: unknown): void {
   if (typeof value !== 'object' || value === null) return
+  if (containers.some((type) => value instanceof type)) Object.defineProperties(value, refusedChanges)
   if (value instanceof Map || value instanceof Set) value.forEach(freeze)
   else if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)
     Object.values(Object.freeze(value)).forEach(freeze)
