@@ -154,6 +154,26 @@ describe('a checked function', () => {
         }
     }))
 
+  it('is not needed for a parameter to keep its default in a scheduled run', () =>
+    simulated(async (system) => {
+      const hasTime = (value: unknown): boolean => 'plannedAtMs' in Object(value)
+      const work = defineWork('logs', {
+        plain: (_: string, options = { days: 30, note: ')' }) => options.days === 30,
+        destructured({ length }: string = 'a,b', /* = */ { days = 7 } = { days: 30 }) {
+          return length === 1 && days === 30
+        },
+        timed: (_ = ',', time?: object) => hasTime(time),
+        rest: (...args: unknown[]) => hasTime(args[1]),
+        optional: (_: string, { plannedAtMs } = { plannedAtMs: 0 }) => plannedAtMs > 0,
+      })
+      await system.serve(work)
+      for (const name of Object.keys(work)) {
+        const target = Reflect.get(system.open(work), name) as never
+        const schedule = await system.schedule(`/${name}`, '0 3 * * *', target, { args: ['a'] } as never)
+        assert.equal(await (await schedule.runNow()).result(), true, name)
+      }
+    }))
+
   it('is refused again by a retry, until the schema accepts it', () =>
     simulated(async (system) => {
       const workOf = (schema: z.ZodType) => defineWork('sums', { double: checked([schema], (n) => 2 * Number(n)) })

@@ -11,6 +11,7 @@ import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { checked as checkedValue, type Refusal } from '../../../base/schema-check.ts'
 import { fieldOf } from '../../../base/thrown.ts'
 import { copyMarks, schemaOf, setSchema } from './function-flags.ts'
+import { isPlannedTime } from './planned-time.ts'
 
 /** Some libraries quote the refused value, which may be large. */
 const issueLengthMax = 200
@@ -135,10 +136,6 @@ function after(
   next: (result: Result) => Result | Promise<Result>,
 ): Result | Promise<Result> {
   return result instanceof Promise ? result.then(next) : next(result)
-}
-
-function isPlannedTime(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && 'plannedAtMs' in value && Object.keys(value).length === 1
 }
 
 /** Whether a schema of options has taken the time for an empty object. */

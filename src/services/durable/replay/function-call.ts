@@ -35,6 +35,7 @@ import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
 import { type AwaitClocks, PlainAwaits } from './plain-awaits.ts'
 import { mustTellBranch } from './plain-cleanups.ts'
 import { PlainEffects, type PlainHold, refusalOfHold, refusalOfWrite } from './plain-effects.ts'
+import { withoutUnwantedTime } from './planned-time.ts'
 import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './races.ts'
 import type { StandIns } from './rehearsal.ts'
 import { Scopes } from './branch-scopes.ts'
@@ -92,7 +93,7 @@ export function callWithInput(
     return withStep(step, () => callDurableFunction(target, args))
   }
   const schemas = schemaOf(target)
-  if (schemas === undefined) return call(decodeCopy(history.input) as unknown[])
+  if (schemas === undefined) return call(withoutUnwantedTime(target, decodeCopy(history.input) as unknown[]))
   const subject = workTargetOf(target)?.functionName ?? (target.name || 'the function')
   const outputs = argumentsOf(schemas, history, subject, (input) => thread.send({ kind: 'accepted', input }, false))
   const callWithOutputs = (args: unknown[]): unknown => schemas.withOutputs(() => call(args))
