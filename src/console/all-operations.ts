@@ -1,11 +1,10 @@
 /** All operations of one console. Each view has a function that creates its own, and whatever they remember. */
 import { CardumenError } from '../base/cardumen-error.ts'
-import { isSameObject } from '../services/naming/directory/rows.ts'
 import { callsOperations } from './calls/calls-operations.ts'
 import { chartsOperations } from './charts/charts-operations.ts'
 import { filesOperations } from './files/files-operations.ts'
 import { hostsOperations } from './hosts/hosts-operations.ts'
-import { namesOperations } from './names/names-operations.ts'
+import { isSameObject, namesOperations } from './names/names-operations.ts'
 import type { ConsoleContext, Operation } from './console-operation.ts'
 import { reportOperations } from './report/report-operations.ts'
 import { servicesOperations } from './services/services-operations.ts'

@@ -113,7 +113,7 @@ function normalised(given: string): string {
   return `/${namesIn(checkedPath(given)).join('/')}`
 }
 
-function isSameObject(left: Capability, right: Capability): boolean {
+export function isSameObject(left: Capability, right: Capability): boolean {
   const one = Capability.partsOf(left)
   const other = Capability.partsOf(right)
   return one.port === other.port && one.object === other.object

@@ -39,6 +39,7 @@ export class RetryAfterError extends Error {
     super(message, options)
     const retryAfter = withoutTemporal(after)
     // A header may give the time at which a limit ends.
+    // oxlint-disable-next-line no-restricted-globals -- nothing here reads a clock
     this.retryAfter = typeof retryAfter === 'number' && looksLikeDate(retryAfter) ? new Date(retryAfter) : retryAfter
     checkFlag('usesAttempt', options?.usesAttempt)
     if (options?.usesAttempt === false) this.usesAttempt = false

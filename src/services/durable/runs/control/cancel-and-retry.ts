@@ -27,7 +27,7 @@ import {
 } from '../state/run-transactions.ts'
 import { awaitedChildren, reportToParent, withdrawalFromParent } from '../create/children.ts'
 import type { DeadlineParts } from '../end/deadlines.ts'
-import { unfinishedHandlerOf } from '../end/failure-handlers.ts'
+import { unfinishedHandlerOf } from '../read/unfinished-handler.ts'
 import { appended, commitBytesMax, withNotes } from '../decide/owner-decisions.ts'
 import { type ClaimedBy, claimFreshMs, claimOf, reportUnanswered, untilRead } from '../state/fresh-claims.ts'
 import type { MessageParts } from '../wait/inbox-messages.ts'

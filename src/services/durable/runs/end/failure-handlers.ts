@@ -9,7 +9,6 @@ import { recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import type { Engine } from '../../../../platform/engine.ts'
 import { tagsMax } from '../../../../platform/job-options.ts'
 import { retentionMsDefault } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
@@ -19,11 +18,10 @@ import { keyBelow, prefixBelow } from '../../replay/step-requests.ts'
 import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { Declaration } from '../code/declarations.ts'
 import type { Declared, RunTemplate, Starts } from '../create/run-creation.ts'
-import { pagesOfRuns } from '../read/run-pages.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/run-transactions.ts'
 import { lineageBelow } from '../state/run-ancestors.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
-import { type EndedState, generationOf, readableRunsOf, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
+import { type EndedState, generationOf, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
 import { errorOfFailure } from '../state/run-failure-text.ts'
 
 const hashBytes = 8
@@ -49,15 +47,9 @@ export function handlerKeyOf(key: string, generation: number, id: string): strin
   return keyBelow(key, generation, `${handlerStem}${sha256(toUtf8(id)).subarray(0, hashBytes).toHex()}`)
 }
 
-/** A handler of one of the run's failures that may still act. A stopped one does, once its code is back. */
-export async function unfinishedHandlerOf(engine: Engine, run: StoredRun): Promise<StoredRun | undefined> {
-  if (run.row.failures?.isHandled !== true) return undefined
-  const prefix = prefixBelow(firstKeyOf(run), generationOf(run.row), handlerStem)
-  for await (const page of pagesOfRuns(engine, { prefix, isUnfinished: true })) {
-    const handler = readableRunsOf(page).find((each) => handledKeyOf(each) === firstKeyOf(run))
-    if (handler !== undefined) return handler
-  }
-  return undefined
+/** The keys of all handlers of the run's current call begin with this. */
+export function handlerPrefixOf(run: StoredRun): string {
+  return prefixBelow(firstKeyOf(run), generationOf(run.row), handlerStem)
 }
 
 /** The key of the run whose failure this run handles. Undefined if it is not a handler. */
