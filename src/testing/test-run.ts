@@ -1,7 +1,5 @@
 /** Runs one durable function and its children under a test, on a simulated clock. */
-import { attempt } from '../base/thrown.ts'
-import { acceptedInput } from '../services/durable/replay/checked-arguments.ts'
-import { schemaOf } from '../services/durable/replay/function-flags.ts'
+import { inputAcceptedAtOnce } from '../services/durable/replay/checked-arguments.ts'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkNumber, checkOptionNames, warnOnce } from '../base/option-checks.ts'
@@ -113,23 +111,6 @@ export function testRun<Args extends readonly unknown[], Result>(
   return new FamilyRun(target, args, options) as TestRun<Awaited<Result>>
 }
 
-/** The input that a real start would store, or undefined if it would refuse it. An asynchronous schema is left to the run. */
-function inputOfStart(target: unknown, given: Uint8Array): Uint8Array | undefined {
-  const schemas = schemaOf(target)
-  const accepted = schemas === undefined ? given : attempt(() => acceptedInput(schemas, given, 'the function'))
-  if (!(accepted instanceof Promise)) return accepted
-  accepted.catch(() => undefined)
-  return given
-}
-
-/** A real run would owe these steps. Few tests read the problem of a cancelled run, and none can read that of its child. */
-function warnOfSkippedSteps(run: MemoryRun): void {
-  const names = new UndoLedger(run.journal).skips.open.map(({ step }) => `"${step.name}"`)
-  if (names.length === 0) return
-  const text = `The function ${run.saved().functionName} asks for ${listOf(names)} after it was cancelled, which a real run would owe.`
-  warnOnce('CARDUMEN_STEP_SKIPPED', text, () => skipCure)
-}
-
 export class FamilyRun implements TestRun {
   readonly root: MemoryRun
   readonly #family: Family
@@ -148,7 +129,7 @@ export class FamilyRun implements TestRun {
     const work = workTargetOf(target)?.work?.() as Work | undefined
     const { steps, system = noSystem, carried = work?.[workKey].middleware?.carry?.() } = options
     const given = encodeAs('args', args)
-    const accepted = inputOfStart(target, given)
+    const accepted = inputAcceptedAtOnce(target, given)
     const input = accepted ?? given
     const call = { input, takesKey: options.key === undefined }
     // The run of refused arguments fails with that refusal, and not because its key cannot be taken from them.

@@ -289,6 +289,19 @@ describe('the output of a schema', () => {
       }
     }))
 
+  it('of a child that has to wait is computed when its parent starts it', () =>
+    simulated(async (system) => {
+      const world = { isOpen: true, count: 0 }
+      const open = checked([ticketOf(world)], ({ text }) => text)
+      const parent = () => step.with({ delayMs: 60_000 }).call('child', open, { text: 'a' })
+      const work = defineWork('desk', { open, parent })
+      await system.serve(work)
+      const run = await system.open(work).parent.start()
+      await system.sleep(30_000)
+      world.isOpen = false
+      assert.equal(await run.result(), '<a>')
+    }))
+
   it('has the new defaults of a later schema, and keeps those that a run has used', () =>
     simulated(async (system) => {
       const workOf = (schema: z.ZodType) =>

@@ -10,7 +10,9 @@ import {
 import { type CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decodeCopy } from '../../../base/codec/codec.ts'
 import { checked, type Refusal } from '../../../base/schema-check.ts'
+import { attempt } from '../../../base/thrown.ts'
 import type { RunHistory } from '../../../platform/journal.ts'
+import { schemaOf } from './function-flags.ts'
 
 type StoredArguments = Pick<RunHistory, 'input' | 'journal' | 'isUntouched' | 'attempt'>
 
@@ -27,7 +29,7 @@ export function isRefusalOfRun(error: unknown): error is CardumenError {
  */
 export function argumentsOf(
   schemas: KnownSchema,
-  { input, journal, isUntouched, attempt = 1 }: StoredArguments,
+  { input, journal, isUntouched, attempt: attemptNumber = 1 }: StoredArguments,
   subject: string,
   onComputed: (input: Uint8Array) => void,
 ): unknown[] | Promise<unknown[]> {
@@ -45,7 +47,7 @@ export function argumentsOf(
     throw error
   }
   try {
-    const output = outputOf(schemas, input, hasSteps || attempt > 1 ? 'replay' : 'new', refusal)
+    const output = outputOf(schemas, input, hasSteps || attemptNumber > 1 ? 'replay' : 'new', refusal)
     return output instanceof Promise ? output.then(onOutput).catch(onRefused) : onOutput(output)
   } catch (error) {
     return onRefused(error)
@@ -59,6 +61,15 @@ export function acceptedInput(
   subject: string,
 ): Uint8Array | Promise<Uint8Array> {
   return accepted(schemas, input, { code: 'input-refused', executed: 'no', subject })
+}
+
+/** For a start that cannot wait or throw. Undefined if the schemas refuse it. An asynchronous one is left to the run. */
+export function inputAcceptedAtOnce(target: unknown, given: Uint8Array): Uint8Array | undefined {
+  const schemas = schemaOf(target)
+  const input = schemas === undefined ? given : attempt(() => acceptedInput(schemas, given, 'the function'))
+  if (!(input instanceof Promise)) return input
+  input.catch(() => undefined)
+  return given
 }
 
 /**

@@ -34,7 +34,8 @@ import { RunValues } from './run-values.ts'
 import { parseToken } from './token-text.ts'
 import type { StepErrors } from './step-errors.ts'
 import type { Located } from './step-locations.ts'
-import { type AttemptFacts, attemptFactsKey, type StepContext } from './step.ts'
+import { inputAcceptedAtOnce } from './checked-arguments.ts'
+import { type AttemptFacts, attemptFactsKey, outsideSteps, type StepContext } from './step.ts'
 import type { System } from '../../system.ts'
 
 const bodiesReportedMax = 8
@@ -217,12 +218,14 @@ export class LiveSteps {
   /** The children that were awaited when the run was cancelled. Their outcomes stay in the inbox. */
   #cancelledChildren: readonly string[] = []
   #stoppingChildren: readonly string[] = []
+  readonly #valueBytesMax: number
   readonly #retriedCalls: RetriedCalls | undefined
 
   constructor({ key, valueBytesMax, generation, journal, hasPlainCleanups }: RunHistory, context: LiveContext) {
     this.hasPlainCleanups = hasPlainCleanups === true
     this.#key = key
     this.values = new RunValues(valueBytesMax)
+    this.#valueBytesMax = valueBytesMax
     this.#generation = generation
     this.#retriedCalls = retriedCallsOf(journal)
     this.#context = context
@@ -714,8 +717,15 @@ export class LiveSteps {
     }
   }
 
+  /** A child that may have to wait is checked at its start, since a date in its arguments may have passed by its turn. */
+  #inputOf({ target, value, settings }: ChildRequest): Uint8Array {
+    if (settings === undefined) return value
+    const input = outsideSteps(() => inputAcceptedAtOnce(target, value))
+    return input !== undefined && input.length <= this.#valueBytesMax ? input : value
+  }
+
   #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
-    const { type, module, functionName, value, settings, retention, onConflict, deadlineMs } = request
+    const { type, module, functionName, settings, retention, onConflict, deadlineMs } = request
     if (request.refusal !== undefined && step.latest === undefined) return this.#fail(step, request.refusal.error)
     const child = step.latest?.kind === 'child' ? step.latest : this.#newChildOf(step, request)
     const { key, callNumber } = child
@@ -729,7 +739,7 @@ export class LiveSteps {
         atMs,
         key,
         functionName,
-        value,
+        value: this.#inputOf(request),
         ...(module !== undefined && { module }),
         ...(settings && { settings }),
         ...(retention && { retention }),
