@@ -111,6 +111,14 @@ export function testRun<Args extends readonly unknown[], Result>(
   return new FamilyRun(target, args, options) as TestRun<Awaited<Result>>
 }
 
+/** A real run would owe these steps. Few tests read the problem of a cancelled run, and none can read that of its child. */
+function warnOfSkippedSteps(run: MemoryRun): void {
+  const names = new UndoLedger(run.journal).skips.open.map(({ step }) => `"${step.name}"`)
+  if (names.length === 0) return
+  const text = `The function ${run.saved().functionName} asks for ${listOf(names)} after it was cancelled, which a real run would owe.`
+  warnOnce('CARDUMEN_STEP_SKIPPED', text, () => skipCure)
+}
+
 export class FamilyRun implements TestRun {
   readonly root: MemoryRun
   readonly #family: Family
