@@ -4,7 +4,7 @@ import { randomInt, randomUUID } from 'node:crypto'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { describe, it } from 'node:test'
-import { type CardumenError, defineWork, reportProgress, RetryAfterError, step } from 'cardumen'
+import { type CardumenError, defineWork, reportProgress, RetryAfterError, step, type StepContext } from 'cardumen'
 import { checkCrashes, type CrashReport, hang, testRun } from 'cardumen/testing'
 import { z } from 'zod'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -70,6 +70,22 @@ describe('a run under a test', () => {
     await assert.rejects(run.result(), { code: 'cancelled' })
     assert.match(run.problem ?? '', /A cancellation skipped "give back"/)
     assert.match(String(emitted.calls.at(-1)?.arguments[0]), /"give back" after it was cancelled/)
+  })
+
+  it('names a step in finally that follows a body which has ignored its cancellation', async ({ mock }) => {
+    mock.method(process, 'emitWarning', () => undefined)
+    const { promise: hasBegun, resolve: onBegun } = Promise.withResolvers<void>()
+    const render = ({ signal }: StepContext) =>
+      new Promise((resolve) => {
+        signal.addEventListener('abort', () => resolve('rendered'))
+        onBegun()
+      })
+    const run = testRun(() => step('render', render).finally(() => step('release', () => assert.fail())))
+    const ended = assert.rejects(run.result(), { code: 'cancelled' })
+    await hasBegun
+    await run.cancel()
+    await ended
+    assert.match(run.problem ?? '', /A cancellation skipped "release"/)
   })
 
   it('has attempts, continues as a new run, and knows the classes of errors', async () => {

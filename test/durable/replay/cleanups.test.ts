@@ -9,6 +9,9 @@ import { existingRun } from '../../../src/services/durable/runs/state/rows.ts'
 import { updateOf } from '../../../src/services/durable/runs/state/run-transactions.ts'
 import type { StepOptions } from '../../../src/services/durable/replay/step.ts'
 import { playOnHosts } from '../../../src/simulator/members/fixtures/on-hosts.ts'
+import { codeOfExports, dryRun } from '../../../src/testing/dry-run.ts'
+import { hang } from '../../../src/testing/mocks.ts'
+import { FamilyRun } from '../../../src/testing/test-run.ts'
 
 interface Tools {
   /** A step that takes this long, ignores its signal, and logs its name. */
@@ -236,8 +239,8 @@ describe('a work without options', () =>
       main: newsletter,
       events: ['cancel'],
       log: 'ana cancelled',
-      problem: /skipped "eva"\./,
-      owes: 'eva',
+      problem: /skipped "bea", "eva"\./,
+      owes: 'bea',
     },
     'begins nothing in a lost branch': {
       main: lostBranch,
@@ -394,6 +397,90 @@ describe('the steps that a run owes', () =>
     'include those of a lost branch': { main: lostBranch, events: [runs('pay.card.charge')], log: 'charge done' },
   }))
 
+const uncancellable = { cancellable: false }
+const releasing =
+  (options?: StepOptions): Case['main'] =>
+  async ({ act }) => {
+    try {
+      await act('render', 2_000, options)
+    } finally {
+      await act('release')
+      await act('report')
+    }
+  }
+const owesRelease = { problem: /^A cancellation skipped "release"\./, owes: 'release' }
+
+describe('a step in finally that follows a success', () =>
+  check('default', {
+    'is owed after a late result': { main: releasing(), events: ['cancel'], log: 'render cancelled', ...owesRelease },
+    'is owed if the run is cancelled between two steps': {
+      main: releasing(uncancellable),
+      events: ['cancel'],
+      log: 'render cancelled',
+      ...owesRelease,
+    },
+    'runs by name after a late result': {
+      main: releasing(),
+      events: ['cancel', runs('release'), runs('report')],
+      log: 'render release report cancelled',
+    },
+    'runs by name after a cancellation between two steps': {
+      main: releasing(uncancellable),
+      events: ['cancel', runs('release'), runs('report')],
+      log: 'render release report cancelled',
+    },
+    'runs in a retry': {
+      main: releasing(uncancellable),
+      events: ['cancel', 'retry'],
+      log: 'render release report done',
+    },
+    'is owed by await using, also behind a cleanup that sleeps': {
+      async main({ act }) {
+        await using _lease = { [Symbol.asyncDispose]: async () => void (await act('release')) }
+        await act('render', 2_000).finally(() => step.cleanup(() => step.sleep('replay', 1_000)))
+      },
+      events: ['cancel'],
+      log: 'render cancelled',
+      ...owesRelease,
+    },
+    'is owed by a lost branch': {
+      main: (tools) => step.race('race', { slow: () => releasing()(tools), quick: () => tools.act('quick', 500) }),
+      events: [runs('race.slow.release'), runs('race.slow.report')],
+      log: 'quick render release report done',
+    },
+    'is told from the next step of a loop': {
+      async main({ act }) {
+        for (;;) await act('poll', 2_000, uncancellable).then(() => act('next'))
+      },
+      events: ['cancel'],
+      log: 'poll cancelled',
+    },
+    'is told from ordinary work in a journal that is too large to keep': {
+      async main({ act }) {
+        for (let count = 0; count < 6; count++) await step('load', () => 'x'.repeat(200_000))
+        await Promise.allSettled([
+          act('load', 2_000).then(() => act('next')),
+          act('render', 3_000).finally(() => act('release')),
+        ])
+      },
+      events: ['cancel'],
+      log: 'load render cancelled',
+      error: /The run did not begin "next"\.$/,
+      ...owesRelease,
+    },
+  }))
+
+it('a check tells a step in finally from the ordinary next step of a run that is between steps', async () => {
+  async function verdictOf(main: () => Promise<unknown>): Promise<string | undefined> {
+    const run = new FamilyRun(main, [], { steps: { second: hang } })
+    await run.skip(1)
+    return (await dryRun(run.root.saved(), codeOfExports('cases', { [run.root.saved().functionName]: main }), true))
+      ?.verdict
+  }
+  assert.equal(await verdictOf(() => step('first', ignore).finally(() => step('second', ignore))), 'owes')
+  assert.equal(await verdictOf(() => step('first', ignore).then(() => step('second', ignore))), undefined)
+})
+
 const trial: Case['main'] = async ({ act, book, wait, isNewCode }) => {
   if (isNewCode) await act('welcome')
   await book('open')
@@ -460,11 +547,11 @@ describe('a step that a cancellation skips', () =>
       owes: 'refund',
       error: /The run did not begin "pack", "all.a.ship"\.$/,
     },
-    'is only in the error if it may be ordinary work': {
-      main: ({ act }) => act('work', 2_000).finally(() => act('unlock')),
+    'is only in the error if it is ordinary work': {
+      main: ({ act }) => act('work', 2_000).then(() => act('next')),
       events: ['cancel'],
       log: 'work cancelled',
-      error: /The run did not begin "unlock"\.$/,
+      error: /The run did not begin "next"\.$/,
     },
     'is only in the error if it waits for a message': {
       main: ({ wait }) => wait().catch(wait),

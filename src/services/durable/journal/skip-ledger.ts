@@ -36,8 +36,13 @@ export class SkipLedger<Value = Uint8Array> {
     return this.#open.size + this.results.size === 0
   }
 
+  /** Whether the run owes the step, or an operator has run it. */
+  has(id: string): boolean {
+    return this.#open.has(id) || this.results.has(id)
+  }
+
   needsNote(id: string): boolean {
-    return !this.#isWaived && !this.#open.has(id) && !this.results.has(id)
+    return !this.#isWaived && !this.has(id)
   }
 
   /** Returns whether the entry concerns a skipped step. */

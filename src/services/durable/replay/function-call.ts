@@ -1,7 +1,7 @@
 /** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
 import { randomBytes } from '@noble/hashes/utils.js'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { decodeCopy } from '../../../base/codec/codec.ts'
+import { decodeCopy, encode } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { asError, messageOf, textOf } from '../../../base/thrown.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
@@ -156,7 +156,7 @@ export class FunctionCall {
   hasSignal = false
   /** The function states that no plain step in `catch` or `finally` undoes an earlier one. */
   areCleanupsDeclared = false
-  /** Created by the first step that a cancellation refuses. */
+  /** Created when a cancellation first concerns a step. */
   skipped: SkippedSteps | undefined
   /** Created by the first write or lock outside of a step. */
   effects: PlainEffects | undefined
@@ -447,14 +447,20 @@ export class FunctionCall {
 
   /** Returns the step's result if an operator has run it. The function then shows which steps follow it. */
   #skip(name: string, request: StepRequest, cancelled: Cancellable): Promise<unknown> | undefined {
-    const { writer } = this.#caller
     const asked = { type: request.type, name, occurrence: this.locations.countOf(name) }
-    this.skipped ??= new SkippedSteps(writer)
-    const identity = this.skipped.add(asked, request, cancelled)
+    const identity = this.#needSkipped().add(asked, request, cancelled)
     if (identity === undefined) return undefined
     this.#caller.thread().standIns?.onSkipped?.(identity)
-    const value = writer.ledger?.skips.results.get(idOf(identity))
+    return this.#requestedResultOf(identity)
+  }
+
+  #requestedResultOf(identity: StepIdentity): Promise<unknown> | undefined {
+    const value = this.#caller.writer.ledger?.skips.results.get(idOf(identity))
     return value && Promise.try(() => this.#resultOf({ identity }, value))
+  }
+
+  #needSkipped(): SkippedSteps {
+    return (this.skipped ??= new SkippedSteps(this.#caller.writer))
   }
 
   /**
@@ -651,8 +657,15 @@ export class FunctionCall {
     const { standIns } = this.#caller.thread()
     if (isFailure(outcome) || standIns !== undefined) this.#expectRejections()
     if (!isFailure(outcome)) this.#resolve(step, outcome.value, standIns)
-    else if (step.cancellation?.isOfRun === true) step.reject(step.cancellation.error)
+    else if (step.cancellation?.isOfRun === true) this.#settleCancelled(step, step.cancellation.error)
     else step.reject(this.#caller.errors.revive(decodeCopy(outcome.abort ?? outcome.value), step.identity))
+  }
+
+  /** The run may have owed the step, and an operator may have run it since. */
+  #settleCancelled(step: PendingStep, cancellation: Error): void {
+    const result = this.#requestedResultOf(step.identity)
+    if (result === undefined) step.reject(cancellation)
+    else step.resolve(result)
   }
 
   #resolve(step: PendingStep, value: Uint8Array, standIns: StandIns | undefined): void {
@@ -686,6 +699,8 @@ export class FunctionCall {
     if (cancellation !== undefined && cancellable.cancellation !== undefined) {
       cancellable.hasLateSuccess = !isFailure(outcome)
       cancellable.wasTold = isFailure(outcome)
+      if (!isFailure(outcome) && !this.live.hasPlainCleanups)
+        this.#needSkipped().onLateSuccess(step.id, encode(this.#caller.errors.recordOf(cancellation.error)))
     }
     this.#noteEffect(step, outcome)
     if (hasResult && branch?.cancellation !== undefined && cancellation !== undefined) {
@@ -760,6 +775,7 @@ export class FunctionCall {
     const isAwaited = (step: PendingStep): boolean =>
       step.request.type === 'step' && (awaits === 'all' || (awaits === 'undoable' && hasUndo(step)))
     const rejected = steps.filter((step) => !isAwaited(step))
+    if (!this.live.hasPlainCleanups) this.#notePendingBodies(steps)
     this.pending.drop(rejected)
     this.live.cancel(rejected, error, children)
     this.pending.cancelWith({ error, together: steps.filter(isAwaited), isLoser: false, isOfRun: true })
@@ -770,6 +786,15 @@ export class FunctionCall {
     markCancelled(this.#root, error)
     for (const step of rejected) step.reject(error)
     return rejected
+  }
+
+  /** A cancellation between two steps finds the second one pending, and that may be in a `finally`. */
+  #notePendingBodies(steps: readonly PendingStep[]): void {
+    for (const step of steps) {
+      if (step.request.type !== 'step' || step.cleanupDepth !== undefined || step.mustResume === true) continue
+      const hasBegun = !this.live.waiting.has(step) || step.latest !== undefined
+      this.#needSkipped().addPending(step.identity, step.request, hasBegun)
+    }
   }
 
   #expectRejections(): void {

@@ -12,6 +12,7 @@ import type { Entry, ReplayEnd, RunHistory, StepIdentity } from '../../../platfo
 import { idOf } from '../journal/entries.ts'
 import { sinceRetry } from '../journal/retried-records.ts'
 import type { Outcome, PendingStep } from './live-steps.ts'
+import type { Doubt } from './skipped-steps.ts'
 import { labelOf } from './step-requests.ts'
 
 /** Why a run would not continue with other code. */
@@ -32,6 +33,8 @@ export interface StandIns {
   onWithheld?(step: PendingStep): void
   /** The function has asked for this step after it had got a cancellation. */
   onSkipped?(step: StepIdentity): void
+  /** The function has asked for these steps before it knew of a cancellation. */
+  onDoubts?(doubts: readonly Doubt[]): void
   onEnd(end: Replay['end']): void
 }
 
@@ -54,6 +57,7 @@ interface Replay {
   readonly firstStandIn: StepIdentity | undefined
   readonly withheld: readonly PendingStep[]
   readonly skipped: readonly StepIdentity[]
+  readonly doubts: readonly Doubt[]
 }
 
 const rehearsalMsMax = 10_000
@@ -118,6 +122,11 @@ export class Rehearsals {
     return undefined
   }
 
+  /** Calls `onAnswer` when a rehearsal has found the answer of `reactionsAmong`. */
+  findReactions(doubts: readonly Doubt[], onAnswer: (reactions: readonly Doubt[]) => void): void {
+    this.#begin(async (stage) => onAnswer(await reactionsAmong(doubts, stage)))
+  }
+
   #begin(work: (stage: Stage) => Promise<unknown>): void {
     this.isUnderWay = true
     this.#next.resolve(work)
@@ -143,11 +152,56 @@ export async function rehearse(stage: Stage): Promise<ReadonlySet<string> | Inco
 /** The steps that a new run would owe if it were cancelled after these records. */
 export async function stepsSkippedByCancellation(stage: Stage): Promise<readonly StepIdentity[]> {
   const { history, clock } = stage
-  const cancellation: Entry = { kind: 'cancelled', atMs: clock.wallMs(), reason: 'cancelled', children: [] }
   const isCancelled = sinceRetry(history.journal).some(({ kind }) => kind === 'cancelled')
-  const journal = isCancelled ? history.journal : [...history.journal, cancellation]
-  const asNew = { ...stage, history: { ...history, hasPlainCleanups: false } }
-  return (await replayWith(asNew, { journal, code: 'changed' }, undefined)).skipped
+  const journal = isCancelled ? history.journal : [...history.journal, cancellationAt(clock.wallMs())]
+  const asNew = { ...stage, history: { ...history, journal, hasPlainCleanups: false } }
+  const { skipped, doubts } = await replayWith(asNew, { journal, code: 'changed' }, undefined)
+  return [...(await reactionsAmong(doubts, asNew)).map(({ step }) => step), ...skipped]
+}
+
+/** It rejects all pending steps at once. */
+function cancellationAt(atMs: number): Entry {
+  return { kind: 'cancelled', atMs, reason: 'cancelled', children: [] }
+}
+
+/**
+ * The steps that the function would also ask for if its last outcome had been the cancellation. A step in `finally` is one,
+ * and the ordinary next step is not.
+ */
+async function reactionsAmong(doubts: readonly Doubt[], stage: Stage): Promise<readonly Doubt[]> {
+  const reactions = new Set<Doubt>()
+  for (const [lateSuccesses, group] of Map.groupBy(doubts, (doubt) => doubt.lateSuccesses)) {
+    const real = stage.history.journal
+    const journal = lateSuccesses === undefined ? cancelledOneOutcomeEarlier(real) : withFailures(real, lateSuccesses)
+    if (journal === undefined) continue
+    const { skipped } = await replayWith(stage, { journal, code: 'changed' }, undefined)
+    const ids = new Set(skipped.map(idOf))
+    for (const doubt of group) if (ids.has(idOf(doubt.step))) reactions.add(doubt)
+  }
+  return [...reactions]
+}
+
+/** Undefined if no outcome precedes the cancellation. */
+function cancelledOneOutcomeEarlier(journal: readonly Entry[]): readonly Entry[] | undefined {
+  const cancelledAt = journal.findLastIndex(({ kind }) => kind === 'cancelled')
+  const index = journal.findLastIndex(
+    (entry, at) => at < cancelledAt && (entry.kind === 'done' || entry.kind === 'failed') && !('undoes' in entry),
+  )
+  // A retry may have dropped earlier outcomes, so its entry must stay.
+  if (index < journal.length - sinceRetry(journal).length) return undefined
+  return [...journal.slice(0, index), cancellationAt((journal[index] as Entry).atMs)]
+}
+
+/** Replaces the latest success of each of these steps. */
+function withFailures(journal: readonly Entry[], errors: ReadonlyMap<string, Uint8Array>): readonly Entry[] {
+  const left = new Map(errors)
+  const replace = (entry: Entry): Entry => {
+    const value = entry.kind === 'done' ? left.get(idOf(entry)) : undefined
+    if (entry.kind !== 'done' || value === undefined) return entry
+    left.delete(idOf(entry))
+    return { ...entry, kind: 'failed', value }
+  }
+  return journal.toReversed().map(replace).toReversed()
 }
 
 /** Whether the function asks for all its other records while these steps are still under way. */
@@ -177,11 +231,12 @@ function replayWith(
   const newSteps = new Set<string>()
   const withheld: PendingStep[] = []
   const skipped: StepIdentity[] = []
+  const doubts: Doubt[] = []
   let firstStandIn: StepIdentity | undefined
   const finish = (end: Replay['end']): void => {
     cancelTimer()
     replayer.close()
-    resolve({ end, newSteps, firstStandIn, withheld, skipped })
+    resolve({ end, newSteps, firstStandIn, withheld, skipped, doubts })
   }
   const cancelTimer = stage.clock.after(rehearsalMsMax, () => finish('stuck'))
   const history = {
@@ -211,6 +266,9 @@ function replayWith(
     },
     onWithheld: (step) => withheld.push(step),
     onSkipped: (step) => skipped.push(step),
+    onDoubts(more) {
+      for (const doubt of more) doubts.push(doubt)
+    },
     onEnd: finish,
   })
   return promise

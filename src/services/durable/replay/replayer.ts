@@ -79,6 +79,7 @@ import { Rehearsals, type Stage, type StandIns } from './rehearsal.ts'
 import { mismatchText, unfinishedOf } from './run-ends.ts'
 import { RequestedUndos } from './requested-undos.ts'
 import { Residency } from './residency.ts'
+import type { SkippedSteps } from './skipped-steps.ts'
 import { StepErrors } from './step-errors.ts'
 import { labelOf, listOf } from './step-requests.ts'
 import type { Step, StepContext, StepWrapper } from './step.ts'
@@ -563,8 +564,11 @@ export class Replayer {
 
   /** No record is left for the pending steps. Concludes the run if nothing more is expected of its function. */
   #afterReplay(): void {
-    if (this.#call.skipped !== undefined && (this.#recorded.unasked === undefined || this.#requested !== undefined))
-      this.#call.skipped.writeNotes(this.#thread.clock.wallMs())
+    const { skipped } = this.#call
+    if (skipped !== undefined && (this.#recorded.unasked === undefined || this.#requested !== undefined)) {
+      if (this.#settleDoubts(skipped)) return
+      skipped.writeNotes(this.#thread.clock.wallMs())
+    }
     if (this.#requested !== undefined)
       return this.#mayReachSkippedStep ? this.#call.plainAwaits.watch() : this.#beginSettling(this.#requested)
     if (this.#cleanup !== undefined) this.#recordLateResults()
@@ -576,6 +580,27 @@ export class Replayer {
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
     this.#checkCode()
+  }
+
+  /** Finds out which steps after a success are owed (`skipped-steps.ts`). Returns true if that ends the turn. */
+  #settleDoubts(skipped: SkippedSteps): boolean {
+    if (skipped.doubts.length === 0 || this.#requested !== undefined) return false
+    const doubts = [...skipped.doubts]
+    if (this.#thread.standIns !== undefined) {
+      this.#thread.standIns.onDoubts?.(doubts)
+      skipped.decide(doubts, [])
+      return false
+    }
+    const isJournalAtHand = this.#writer.kept !== undefined || this.#writer.recordCount === this.#inheritedLength
+    if (isJournalAtHand && this.#hasWholeJournal) {
+      this.#rehearsals ??= this.#rehearsalsOf(this.#target as DurableFunction)
+      this.#rehearsals?.findReactions(doubts, (reactions) => skipped.decide(doubts, reactions))
+      return true
+    }
+    // Another execution would lose the results of the bodies that are under way.
+    if (this.#live.isRunning || this.#live.ended.size > 0) return false
+    this.#executeAgain()
+    return true
   }
 
   /** No record marks how far the function has to get for a step that was skipped. */

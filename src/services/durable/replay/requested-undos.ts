@@ -63,11 +63,11 @@ export class RequestedUndos {
   #askChosen(call: FunctionCall, recorded: RecordedSteps): boolean {
     const { requested } = this.#ledger.skips
     if (requested === undefined || call.skipped?.chosen === undefined) return false
-    const { identity, request } = call.skipped.chosen
+    const { identity, request, keepsKey } = call.skipped.chosen
     const { id, latest } = requested
     this.#chosenId = id
     // A cleanup with the same name has used the key.
-    if (recorded.firstOf(id) !== undefined) recorded.repeats.set(id, (recorded.repeats.get(id) ?? 0) + 1)
+    if (!keepsKey && recorded.firstOf(id) !== undefined) recorded.repeats.set(id, (recorded.repeats.get(id) ?? 0) + 1)
     const step = call.askOnRequest(identity.name, request, identity.occurrence)
     step.latest = latest
     step.isInherited = true
