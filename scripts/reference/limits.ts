@@ -121,6 +121,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Key of a run', 'src/platform/run-keys.ts', 'plainCharactersMax'],
   ['Name or key of a message', 'src/services/durable/runs/start/given-messages.ts', 'nameCharactersMax'],
   ['Messages that a run has not received', 'src/services/durable/runs/wait/inbox-messages.ts', 'unreadMessagesMax'],
+  ['Other values under the key of an unread message', 'src/services/durable/runs/wait/spare-messages.ts', 'sparesMax'],
   ['Size of a segment', 'src/services/memory/interface.ts', 'segmentBytesMax'],
   [
     'One read, write or update of shared memory, or all writes under one lock',

@@ -270,9 +270,19 @@ export type Entry =
       readonly hasCleanup?: true
     })
 
+/** A message that takes the place of a refused one has its id with this suffix, and so its place in the order. */
+export const spareSuffix = '+'
+
 /** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
 export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
-  | { readonly kind: 'message'; readonly name: string; readonly atMs: number; readonly startsRun?: true }
+  | {
+      readonly kind: 'message'
+      readonly name: string
+      readonly atMs: number
+      readonly startsRun?: true
+      /** The key that the sender chose. If the run refuses this message, the next one with that key takes its place. */
+      readonly senderKey?: string
+    }
   | {
       readonly kind: 'child'
       /** The `outcomeKeyOf` the call. */

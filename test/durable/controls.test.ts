@@ -155,6 +155,93 @@ describe('a token', () => {
   })
 })
 
+describe('the key of a message', () => {
+  const work = defineWork('work', {
+    async collect() {
+      await step.sleep('nap', 3_000)
+      const received: unknown[] = []
+      const schema = z.union([z.number(), z.instanceof(Uint8Array).transform(({ length }) => length)])
+      for (;;) {
+        const value = await step.receive('n', schema, { timeoutMs: 5_000 }).catch(() => undefined)
+        if (value === undefined) return received
+        received.push(value)
+      }
+    },
+    parse: () =>
+      step.receive(
+        'text',
+        z.string().transform(() => assert.fail('No text is good.')),
+      ),
+  })
+  const script = [
+    ['a', 'x'],
+    ['b', 'x'],
+    ['c', 3],
+    ['a', 'y'],
+    ['a', 1],
+    ['c', 3],
+    ['c', 4],
+    ['a', 5],
+    ['b', new Uint8Array(70_000)],
+  ] as const
+
+  for (const route of ['send', 'start'])
+    for (const [time, pauseMs, expected] of [
+      ['before', 0, [1, 70_000, 3]],
+      ['after', 3_500, [3, 1, 70_000]],
+    ] as const)
+      play(`is left to a correction by ${route}, ${time} the run has refused the first`, async (world, system) => {
+        await system.serve(work)
+        const collect = system.open(work).collect.with({ key: 'run' })
+        const run = await collect.start()
+        await world.sleep(pauseMs)
+        for (const [key, value] of script) {
+          if (route === 'send') await run.send('n', value, { key })
+          else await collect.with({ message: { name: 'n', value, key } }).start()
+          await world.sleep(pauseMs / 10)
+        }
+        assert.deepEqual(await run.result(), expected)
+        const { problem, messages, refusedMessages } = await run.describe()
+        assert.deepEqual([problem, messages, refusedMessages?.count], [undefined, [], 3])
+      })
+
+  play('is left to a correction that came in time, however late the run continues', async (world, system) => {
+    const served = await system.serve(work)
+    const run = await system.open(work).collect.start()
+    await world.sleep(4_000)
+    await served.close()
+    for (const value of ['x', 1, 2]) await run.send('n', value, { key: 'a' })
+    await world.sleep(10_000)
+    await system.serve(work)
+    assert.deepEqual(await run.result(), [1])
+  })
+
+  play('is left to a correction when the run moves to the key that its arguments give', async (world, system) => {
+    const receive = (_: string) => step.receive('n', z.number())
+    const keyed = defineWork(
+      'keyed',
+      { receive },
+      { defaults: { functions: { receive: { fromArguments: { key: '{0}' } } } } },
+    )
+    const named = defineWork<{ receive: typeof receive }>('keyed')
+    const run = await system.open(named).receive.start('run')
+    for (const value of ['x', 'y', 1, 2]) await run.send('n', value, { key: 'a' })
+    await system.serve(keyed)
+    await world.sleep(2_000)
+    assert.equal(await system.runs.get('run').result({ timeoutMs: 1_000 }), 1)
+  })
+
+  play('is free after its schema has thrown, and the run says what it threw', async (world, system) => {
+    await system.serve(work)
+    const run = await system.open(work).parse.start()
+    for (const text of ['x', 'y']) await run.send('text', text, { key: 'a' })
+    await world.sleep(2_000)
+    const { problem = '', refusedMessages } = await run.describe()
+    for (const text of [problem, refusedMessages?.lastReason ?? '']) assert.match(text, /failed: No text is good/)
+    assert.equal(refusedMessages?.count, 2)
+  })
+})
+
 it('malformed messages change neither what a run receives, nor which of its waits ends first', async () => {
   const work = defineWork('work', {
     async collect() {

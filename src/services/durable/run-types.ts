@@ -78,7 +78,7 @@ export interface StartOptions extends JobOptions {
 export interface StartMessage {
   readonly name: string
   readonly value?: unknown
-  /** Only the first message with this key counts for a run. */
+  /** Of the messages with this key, only the first that the run's schema accepts counts. */
   readonly key?: string | undefined
 }
 
@@ -129,7 +129,7 @@ export interface DescribeOptions extends RunCallOptions {
 export interface SendOptions extends RunCallOptions {
   /** As for a start: the message is sent if this transaction is committed, and only then. */
   readonly transaction?: object | undefined
-  /** Only the first message with this key counts for a run. */
+  /** Of the messages with this key, only the first that the run's schema accepts counts. */
   readonly key?: string | undefined
 }
 

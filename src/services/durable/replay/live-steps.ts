@@ -15,7 +15,15 @@ import type { Cancellable } from './cancellable.ts'
 import { graceMs } from './cleanup.ts'
 import { AttemptResults } from './discarded-results.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import type { Arrival, RunHistory, RunningBody, RunOrigin, StepEntry, StepIdentity } from '../../../platform/journal.ts'
+import {
+  type Arrival,
+  type RunHistory,
+  type RunningBody,
+  type RunOrigin,
+  type StepEntry,
+  type StepIdentity,
+  spareSuffix,
+} from '../../../platform/journal.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
@@ -197,6 +205,8 @@ export interface LiveContext {
 export class LiveSteps {
   /** How many messages the schemas have refused in this execution. */
   refusedCount = 0
+  /** Until the journal is durable to this length, a message may still arrive in the place of a refused one. */
+  refusalLength = 0
   /** Until its outcome is delivered, a step is in `waiting`, `running` or `ended`. */
   readonly waiting = new Set<PendingStep>()
   readonly running = new Map<PendingStep, Activity>()
@@ -336,6 +346,7 @@ export class LiveSteps {
 
   setInbox(inbox: readonly Arrival[]): void {
     for (const known of [this.#arrivedIds, this.#messages, this.#children]) if (known.size > 0) known.clear()
+    this.refusalLength = 0
     for (const arrival of inbox) this.onArrival(arrival)
   }
 
@@ -361,6 +372,13 @@ export class LiveSteps {
     this.#arrivedIds.add(arrival.id)
     if (arrival.kind === 'message') this.#messages.set(arrival.id, { message: arrival, isTaken: false })
     else this.#children.set(arrival.key, arrival)
+    if (arrival.kind === 'message' && arrival.id.endsWith(spareSuffix)) this.#sortMessages()
+  }
+
+  #sortMessages(): void {
+    const sorted = [...this.#messages].toSorted(([left], [right]) => (left < right ? -1 : 1))
+    this.#messages.clear()
+    for (const [id, kept] of sorted) this.#messages.set(id, kept)
   }
 
   /**
@@ -684,13 +702,14 @@ export class LiveSteps {
   }
 
   /** Drops a message that does not fit its schema. The step waits for the next one, until its first deadline. */
-  #refuse(step: PendingStep, request: ReceiveRequest, arrival: string, error: unknown): void {
+  #refuse(step: PendingStep, request: ReceiveRequest, { id: arrival, senderKey }: Message, error: unknown): void {
     const { writer, clock } = this.#context
     const atMs = clock.wallMs()
-    const reason = messageOf(error).slice(0, reasonCharactersMax)
+    const reason = reasonOf(error).slice(0, reasonCharactersMax)
     const refuses = { arrival, reason, ...(request.token && { token: request.token.id }) }
     this.#beginReceive(step, request, atMs)
     writer.append({ kind: 'began', ...step.identity, ...step.location, atMs, refuses })
+    if (senderKey !== undefined) this.refusalLength = writer.length
     this.#messages.delete(arrival)
     // Steps that wait for one name take its messages in the order in which they were asked for.
     const later = [...this.waiting].filter((other) => other.request.type === 'receive' && other.number > step.number)
@@ -699,7 +718,8 @@ export class LiveSteps {
     this.refusedCount++
   }
 
-  async #accept(step: PendingStep, request: ReceiveRequest, { id, name, value }: Message): Promise<void> {
+  async #accept(step: PendingStep, request: ReceiveRequest, message: Message): Promise<void> {
+    const { id, name, value } = message
     const { schemas, isAny, token } = request
     const activity = this.#start(step)
     const subject = token === undefined ? `send("${name}")` : `The answer to "${step.identity.name}"`
@@ -713,7 +733,7 @@ export class LiveSteps {
           })
       })
     } catch (error) {
-      if (this.#stop(step, activity)) this.#refuse(step, request, id, error)
+      if (this.#stop(step, activity)) this.#refuse(step, request, message, error)
     }
   }
 
@@ -935,4 +955,10 @@ function isTransaction({ request }: Located): boolean {
 
 export function isOnce({ request }: Located): boolean {
   return request.type === 'step' && request.once
+}
+
+/** A refusal keeps what its schema threw out of its text, which a caller may get. Only those who inspect the run get this. */
+function reasonOf(error: unknown): string {
+  const cause = isCardumenError(error, 'input-refused') ? error.cause : undefined
+  return cause === undefined ? messageOf(error) : `${messageOf(error).replace(/\.$/, '')}: ${messageOf(cause)}`
 }

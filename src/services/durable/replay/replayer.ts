@@ -1018,6 +1018,8 @@ export class Replayer {
     }
     const live = this.#live
     const nowMs = this.#thread.clock.wallMs()
+    // A corrected message may have been sent in time, and then decides which wait ends first.
+    if (this.#writer.durableLength < live.refusalLength) return this.#residency.waitUntil(Infinity, nowMs, true)
     const endedBefore = live.ended.size
     const refusedBefore = live.refusedCount
     if (this.#isShielding) this.#pending.abortStragglers()

@@ -316,7 +316,8 @@ async function releasesOf(
   journal: readonly StoredEntry[],
 ): Promise<Transaction[]> {
   const inbox = await readInbox(engine, key).catch(unlessUnreadable)
-  const recorded = [row.state, ...journal, ...(inbox ?? [])].map((each) => ('value' in each ? each.value : undefined))
+  const messages = (inbox ?? []).flatMap((item) => [item, ...('spares' in item ? (item.spares ?? []) : [])])
+  const recorded = [row.state, ...journal, ...messages].map((each) => ('value' in each ? each.value : undefined))
   const referenceRows = new Set<string>()
   for (const value of [row.input, ...(row.formerInputs ?? []), row.continuation?.input, ...recorded]) {
     if (value === undefined || value instanceof Uint8Array) continue

@@ -203,6 +203,8 @@ export class Relay implements ExecutionEvents {
           if (record.row.hasUndos === true && (await passShared(record, begunUndosOf(entries))))
             return { kind: 'again', entries: [] }
           if (record.mayBeOverdueAbove) await this.#heedDeadlinesAbove(execution)
+          // The message that takes the place of a refused one must arrive before the function goes on.
+          if (record.isInboxStale && entries.some((entry) => 'refuses' in entry)) await this.#refreshInbox(execution)
           // The process may have been paused since the commit, and a former owner must not begin the next step.
           if (!member.ownership.mayAct()) await member.ownership.whenHeld(closed)
           execution.recorded()

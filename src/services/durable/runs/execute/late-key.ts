@@ -11,11 +11,20 @@ import { rowNameOf } from '../../../../platform/run-store.ts'
 import { WriteGuard } from '../../../../store/engine-request.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import { isDrawnKey } from '../create/planner.ts'
-import { changeOfRun, firstRow, noChange, type RunChange, startOf, together } from '../state/run-transactions.ts'
-import { bellPart, inboxPrefix } from '../state/run-parts.ts'
+import {
+  changeOfRun,
+  firstRow,
+  noChange,
+  partUnchanged,
+  type RunChange,
+  startOf,
+  together,
+} from '../state/run-transactions.ts'
+import { bellPart, sentPrefix } from '../state/run-parts.ts'
 import { readRun, runIdOf, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 import { storeMessage } from '../wait/inbox-messages.ts'
+import { readUnread, type UnreadMessage } from '../wait/spare-messages.ts'
 import type { RunRecord } from './run-record.ts'
 
 type DeclaredKey = Pick<Claim, 'key' | 'onConflict'>
@@ -97,18 +106,30 @@ async function successorOf(
 
 /** Messages for a successor that has ended stay here, where they show as unread. */
 async function passMessages(record: RunRecord, key: string): Promise<void> {
-  const { member, contents, engine, retry } = record.context
-  for (const item of record.inbox.values()) {
-    if (item.kind !== 'message') continue
-    const message = {
-      key: `${runIdOf(record.row)} ${record.key.slice(-200)} ${item.id}`,
-      name: item.name,
-      bytes: item.value,
+  const { engine, retry } = record.context
+  for (const { id } of record.inbox.values()) {
+    // A spare that is stored meanwhile keeps the message from being removed.
+    for (;;) {
+      const unread = await retry(() => readUnread(engine, record.key, id))
+      if (unread === undefined) break
+      const { part, item } = unread
+      if ((await retry(() => passMessage(record, key, item)).catch(recoverWith('ended', 'run-ended'))) === 'ended')
+        return
+      // The successor has the receipt now, and so decides what a later message with this key counts for.
+      const receipts = item.senderKey === undefined ? [] : [{ name: sentPrefix + item.senderKey }]
+      const removal = changeOfRun({ key: record.key, parts: [{ name: part.name }, ...receipts] })
+      await record.update({}, together(partUnchanged(record.key, part.name, part), removal))
+      record.inbox.delete(id)
     }
-    const send = (): Promise<void> =>
-      storeMessage({ member, contents }, key, message, new WriteGuard(engine), { heldUntilMs: -Infinity })
-    if ((await retry(send).catch(recoverWith('ended', 'run-ended'))) === 'ended') return
-    await record.update({}, changeOfRun({ key: record.key, parts: [{ name: inboxPrefix + item.id }] }))
-    record.inbox.delete(item.id)
+  }
+}
+
+async function passMessage(record: RunRecord, successor: string, item: UnreadMessage['item']): Promise<void> {
+  const { member, contents, engine } = record.context
+  const { id, senderKey, spares = [] } = item
+  const key = senderKey ?? `${runIdOf(record.row)} ${record.key.slice(-200)} ${id}`
+  for (const { name, value } of [item, ...spares]) {
+    const message = { key, isKeyChosen: senderKey !== undefined, name, bytes: await contents.load(value) }
+    await storeMessage({ member, contents }, successor, message, new WriteGuard(engine), { heldUntilMs: -Infinity })
   }
 }

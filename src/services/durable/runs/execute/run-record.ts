@@ -44,6 +44,7 @@ import {
   type ClaimRun,
   interruptedState,
   noChange,
+  notificationOf,
   outOfQueue,
   type RunChange,
   together,
@@ -61,6 +62,7 @@ import {
 } from '../decide/owner-decisions.ts'
 import type { RunStores } from '../create/key-reuse.ts'
 import { receiptsBefore } from '../wait/inbox-messages.ts'
+import { keyRelease } from '../wait/spare-messages.ts'
 import {
   bellPart,
   cancelPart,
@@ -284,7 +286,8 @@ export class RunRecord {
     const arrivals: Arrival[] = []
     for (const item of items) {
       if (item.kind === 'cancel' || this.inbox.has(item.id)) continue
-      const arrival = { ...item, value: await this.context.retry(() => contents.load(item.value)) }
+      const { spares: _, ...first } = item
+      const arrival = { ...first, value: await this.context.retry(() => contents.load(item.value)) }
       this.inbox.set(item.id, arrival)
       arrivals.push(arrival)
     }
@@ -591,15 +594,32 @@ export class RunRecord {
     return prepared
   }
 
-  /** Stores the entry's large value or cancels its children, which must be durable first. Returns the stored form. */
+  /** Does what must be durable before the entry, such as storing its large value. Returns the stored form. */
   async #prepare(entry: Entry): Promise<StoredEntry> {
     if ('value' in entry) return { ...entry, value: await this.#store(entry.value) }
     if (entry.kind === 'began' && entry.cancels !== undefined) await this.#cancelChild(entry.cancels)
+    if ('refuses' in entry) await this.#releaseKeyOf(entry.refuses.arrival)
     if (entry.kind !== 'cancelled') return entry
     for (const keys of chunksOf(entry.children, cancellationsAtOnce))
       await Promise.all(keys.map((key) => this.#cancelChild(key)))
     // The list can be larger than a row, and a replay does not need it.
     return { ...entry, children: [] }
+  }
+
+  /** Lets a corrected message with the key of a refused one count. */
+  async #releaseKeyOf(id: string): Promise<void> {
+    const { engine, member, retry } = this.context
+    const refused = this.inbox.get(id)
+    if (refused?.kind !== 'message' || refused.senderKey === undefined) return
+    const attempt = async (): Promise<boolean> => {
+      const release = await keyRelease(engine, this.key, id)
+      if (release === undefined) return true
+      this.isInboxStale ||= release.hasSpare
+      const notification = release.hasSpare ? notificationOf(this.key, member.address) : noChange
+      return await this.#tryCommit(together(release.change, notification))
+    }
+    // The commit fails if another message has been sent since the read.
+    while (!(await retry(attempt))) continue
   }
 
   async #cancelAwaited(): Promise<void> {
@@ -727,5 +747,5 @@ function isChild(entry: Entry): entry is Extract<Entry, { kind: 'child' }> {
 }
 
 function isStoredAsItIs(entry: Entry): boolean {
-  return 'value' in entry ? entry.value.length <= inlineBytesMax : !cancelsChildren(entry)
+  return 'value' in entry ? entry.value.length <= inlineBytesMax : !cancelsChildren(entry) && !('refuses' in entry)
 }

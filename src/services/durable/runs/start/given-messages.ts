@@ -4,7 +4,7 @@ import { checkOptionNames } from '../../../../base/option-checks.ts'
 import { checkText, encodeAs } from '../../../../store/engine-request.ts'
 import type { StartMessage } from '../../run-types.ts'
 import type { PlannedStart, Planner } from '../create/planner.ts'
-import type { Message } from '../wait/inbox-messages.ts'
+import type { Message } from '../wait/spare-messages.ts'
 
 /** The limit for the names of steps, and for the names and keys of messages. */
 export const nameCharactersMax = 256
@@ -13,7 +13,7 @@ export function messageOf(planner: Planner, { name, value, key }: StartMessage):
   checkText('The name of the message', name, nameCharactersMax)
   const message = { key: key ?? planner.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
   checkText('The key of the message', message.key, nameCharactersMax)
-  return message
+  return key === undefined ? message : { ...message, isKeyChosen: true }
 }
 
 /** For the option `message` of a start. */

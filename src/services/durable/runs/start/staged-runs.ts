@@ -15,15 +15,8 @@ import { withStoredKey } from '../read/stored-keys.ts'
 import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../state/cancelling.ts'
 import { noChange } from '../state/run-transactions.ts'
 import { type Claim, isFree, isFreedByCancellation, isPending } from '../create/key-reuse.ts'
-import {
-  endedRun,
-  heldUntilMsOf,
-  mayBeHeld,
-  type Message,
-  type MessageParts,
-  storeMessage,
-  wasSent,
-} from '../wait/inbox-messages.ts'
+import { endedRun, heldUntilMsOf, mayBeHeld, type MessageParts, storeMessage, wasSent } from '../wait/inbox-messages.ts'
+import type { Message } from '../wait/spare-messages.ts'
 import { recallRuns } from '../state/fresh-claims.ts'
 import { existingRun, hasEnded, readRun, runPartitionOf, type StoredRun } from '../state/rows.ts'
 import { startWithMessage } from './start-with-message.ts'

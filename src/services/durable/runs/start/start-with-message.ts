@@ -20,12 +20,11 @@ import { type Claim, isFree, isOver, vacate, withInstance } from '../create/key-
 import {
   deliveryOfMessage,
   hasUnreadMessage,
-  type Message,
   messageIdOf,
   type MessageParts,
   storeMessage,
-  wasSent,
 } from '../wait/inbox-messages.ts'
+import { joinEarlierMessage, type Message } from '../wait/spare-messages.ts'
 import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
 import { carriesOtherValue, type RunTemplate, type Started, type Starts } from '../create/run-creation.ts'
 
@@ -57,7 +56,7 @@ export async function startWithMessage(
       continue
     }
     const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
-    if (await wasSent(engine, key, message)) return found
+    if (await joinEarlierMessage(parts, key, message, guard)) return found
     if (isFree(run, clock.wallMs(), replace)) {
       const isDiscarded = claim.replace !== undefined || isOver(run.row, clock.wallMs())
       const keepsMessages = !isDiscarded && (await hasOpenMessages(engine, run))

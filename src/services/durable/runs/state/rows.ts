@@ -45,8 +45,11 @@ export type Stored<Of> = Of extends { readonly value: Uint8Array }
 export type StoredEntry = Stored<JournalEntry> & { readonly member?: string }
 
 /** Items are delivered in the order of their ids. Ids that begin with "c" are taken by children and `cancelItem`. */
-export type InboxItem = Stored<Arrival> | typeof cancelItem
+export type InboxItem = (Stored<Arrival> & { readonly spares?: readonly SpareMessage[] }) | typeof cancelItem
 export const cancelItem = { kind: 'cancel', id: 'cancel' } as const
+
+/** A later message with the key of an unread one: see `../wait/spare-messages.ts`. */
+export type SpareMessage = Omit<Stored<Extract<Arrival, { kind: 'message' }>>, 'kind' | 'id' | 'senderKey'>
 
 /** `value` is the result, or the CardumenError that waiting callers get. */
 export interface EndedState {

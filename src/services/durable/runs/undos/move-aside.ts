@@ -165,7 +165,8 @@ function differencesOf(copied: readonly RunPart[], wanted: readonly RunPart[]): 
 function valuesIn(key: string, { name, value }: PartWrite): unknown[] {
   if (value === undefined || value.length === 0) return []
   const items = [attempt(() => decodeRow(rowOfPart(key, { name, value })))].flat()
-  return items.map((item) => (item as { readonly value?: unknown } | undefined)?.value)
+  const spares = items.flatMap((item) => (item as { readonly spares?: unknown } | undefined)?.spares ?? [])
+  return [...items, ...spares].map((item) => (item as { readonly value?: unknown } | undefined)?.value)
 }
 
 function isReference(value: unknown): value is ContentReference {

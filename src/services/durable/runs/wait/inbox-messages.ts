@@ -2,7 +2,7 @@
  * Stores messages in the inbox of a run. The run has these parts for them:
  *
  *     sent/           how many messages the run was sent; their numbers order them, whatever the clocks say
- *     sent/MESSAGE    the message with this key was stored, so that a repeated write adds no second one
+ *     sent/MESSAGE    the message with this key was stored, so that a repeated write adds no second one (`spare-messages.ts`)
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Engine, TransactionResult } from '../../../../platform/engine.ts'
@@ -26,19 +26,12 @@ import {
 } from '../state/run-transactions.ts'
 import { cancelPart, inboxPrefix, partsBelow, readInbox, readPart, rowOfPart, sentPrefix } from '../state/run-parts.ts'
 import { type EndedState, existingRow, hasEnded, type StoredRun } from '../state/rows.ts'
+import { joinEarlierMessage, type Message } from './spare-messages.ts'
 
 /** Every execution loads the whole inbox. */
 export const unreadMessagesMax = 1_000
 const unreadFileBytesMax = 2 * contentBytesMax
 const heldMsMax = 5_000
-
-export interface Message {
-  readonly key: string
-  readonly name: string
-  readonly bytes: Uint8Array
-  /** The message would have started a new run if this run had already ended (`../start/start-with-message.ts`). */
-  readonly startsRun?: boolean | undefined
-}
 
 export interface MessageParts {
   /** Lets this member claim the run that a message wakes. */
@@ -75,7 +68,7 @@ export function unreadOf(inbox: Iterable<{ readonly kind: string; readonly name?
 /** Rewrites the message counter, so that the next message sorts after all unread messages. */
 export async function recountOf(engine: Engine, { key, row }: StoredRun): Promise<RunChange> {
   const unread = await partsBelow(engine, key, unreadPrefix)
-  const least = Number(unread.at(-1)?.name.slice(unreadPrefix.length) ?? -1) + 1
+  const least = Number.parseInt(unread.at(-1)?.name.slice(unreadPrefix.length) ?? '-1', 10) + 1
   const value = encodeRow({ sent: Math.max(row.received + unread.length, least) })
   return changeOfRun({ key, parts: [{ name: sentPrefix, value }] })
 }
@@ -84,7 +77,7 @@ export async function recountOf(engine: Engine, { key, row }: StoredRun): Promis
 export async function deliveryOfMessage(
   { member, contents }: MessageParts,
   run: StoredRun,
-  { key, name, bytes, startsRun }: Message,
+  { key, isKeyChosen, name, bytes, startsRun }: Message,
   sent: number,
   claim?: ClaimRun,
 ): Promise<RunChange> {
@@ -92,7 +85,15 @@ export async function deliveryOfMessage(
   const holder = rowNameOf(run.key, inboxPrefix + id)
   const value = await contents.store(bytes, holder)
   const atMs = member.clock.wallMs()
-  const item = { kind: 'message', id, name, atMs, value, ...(startsRun === true && { startsRun }) } as const
+  const item = {
+    kind: 'message',
+    id,
+    name,
+    atMs,
+    value,
+    ...(startsRun === true && { startsRun }),
+    ...(isKeyChosen === true && { senderKey: key }),
+  } as const
   const claimed = awaitsMessage(run.row.state, name) ? await claim?.(run.key, run.row, item) : undefined
   const parts = [
     { name: sentPrefix + key, value: new Uint8Array(0) },
@@ -146,8 +147,8 @@ export async function storeMessage(
   for (;;) {
     const [run, found] = await Promise.all([existingRow(engine, key), engine.runs.parts(key, { names })])
     const [counter, receipt, cancellation] = names.map((name) => found.find((part) => part.name === name))
-    if (receipt !== undefined) return
-    // The receipt comes first: a message that the run had under its generated key has been passed on with another key.
+    if (receipt !== undefined && (await joinEarlierMessage(parts, key, message, progress))) return
+    // The receipt comes first: a message without a key of its own has been passed on with another key.
     if ('successor' in run.row.state && admit === undefined)
       return await storeMessage(parts, run.row.state.successor.key, message, progress, { heldUntilMs })
     const sent = counter === undefined ? 0 : (decodeRow(rowOfPart(key, counter)) as { readonly sent: number }).sent
@@ -161,7 +162,7 @@ export async function storeMessage(
       refusal ??= cancellingRun(key)
     if (refusal !== undefined) {
       // An earlier attempt may have just stored this message, and so ended the run or filled its inbox.
-      if (await wasSent(engine, key, message)) return
+      if (await joinEarlierMessage(parts, key, message, progress)) return
       throw refusal
     }
     // Every message writes the counter, so this also fails if the same message was stored meanwhile.
