@@ -106,7 +106,10 @@ export interface ForkOptions extends RunCallOptions {
   readonly key?: string | undefined
   /** Which of the steps with that name, counted from 1. Default 1. */
   readonly occurrence?: number | undefined
-  /** Keeps the earlier steps even if they may have been undone. The fork never undoes such a step. */
+  /**
+   * Keeps the earlier steps even if they may have been undone. The fork never undoes such a step.
+   * It also forks a debounced or throttled run whose key has had a later run.
+   */
   readonly force?: boolean | undefined
 }
 

@@ -258,6 +258,20 @@ describe('a debounced or throttled run', () => {
   })
 
   for (const kind of ['debounce', 'throttle'])
+    for (const shape of ['fails once', 'sleeps', 'lingers'] as const)
+      play(`is forked only with force once its ${kind} key has a later run, if it ${shape}`, {}, async (bed) => {
+        const options = { [kind]: { key: 'page', periodMs: 100 } }
+        const older = await bed.add('a', shape, options)
+        await bed.world.sleep(5_000)
+        const newer = await bed.add('b', 'sleeps', options)
+        await assert.rejects(older.fork('begin'), { code: 'option-invalid', message: /newer arguments/ })
+        assert.equal((await older.fork('begin', { force: true })).isNew, true)
+        if (shape === 'lingers') return
+        await newer.result()
+        assert.equal((await newer.fork('end')).isNew, true)
+      })
+
+  for (const kind of ['debounce', 'throttle'])
     for (const queue of [path, undefined])
       play(
         `waits for the earlier run of its ${kind} key, ${queue ? 'in' : 'without'} a queue`,

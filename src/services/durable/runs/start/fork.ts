@@ -31,6 +31,7 @@ import {
 import { unsettledHandlerOf } from '../control/late-handlers.ts'
 import { isSameCall } from '../state/same-call.ts'
 import { type KeptUndos, undosKeptByFork } from './kept-by-fork.ts'
+import { hasLaterRun } from './triggers.ts'
 import type { Started, StartParts } from '../create/run-creation.ts'
 
 /** A page has at most 16 KiB and one inline value. */
@@ -44,7 +45,7 @@ export interface Fork extends Claim {
   readonly input?: Uint8Array | undefined
 }
 
-/** @throws CardumenError `run-unknown`, `step-unknown`, `run-exists`. */
+/** @throws CardumenError `run-unknown`, `step-unknown`, `run-exists`, `option-invalid`. */
 export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard): Promise<Started> {
   const { member, contents, versions } = parts
   const { engine, clock } = member
@@ -58,6 +59,8 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (existing !== undefined) return await sameFork(parts, existing, fork)
     const source = await existingRun(engine, from.key)
     if (source.row.isBeingRemoved === true) throw unknownRun()
+    // The later run does not wait for a fork, so this also holds for a source that has not ended.
+    if (!fork.isForced && (await hasLaterRun(engine, source))) throw supersededSource(source)
     const journal = fork.input === undefined ? await readJournal(engine, source.key, source.row) : []
     // The source may have called `continueAs` during the read, and overwritten its pages.
     if (journalIdOf(await existingRun(engine, from.key)) !== journalIdOf(source)) continue
@@ -73,6 +76,11 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     await releaseFailure(engine, source, guard)
     return { isNew: true, runId: startId }
   }
+}
+
+function supersededSource({ key }: StoredRun): CardumenError {
+  const message = `The run ${JSON.stringify(key)} is superseded: a later run of its debounce or throttle key has newer arguments, and the fork could overwrite its result.`
+  return new CardumenError('option-invalid', message, { hint: 'Fork the latest run of that key, or fork with force.' })
 }
 
 /** The fork has dealt with the failure of its source, which may now expire. If this is not reached, the source only stays. */

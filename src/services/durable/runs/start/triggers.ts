@@ -149,8 +149,13 @@ export function mayGoOn(row: RunRow): boolean {
 }
 
 /** Whether a later run of its key no longer waits for this one, which would overlap it or bring back older arguments. */
-export async function isSuperseded(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
-  if (row.trigger === undefined || mayGoOn(row)) return false
+export async function isSuperseded(engine: Engine, run: StoredRun): Promise<boolean> {
+  return !mayGoOn(run.row) && (await hasLaterRun(engine, run))
+}
+
+/** Whether the run was debounced or throttled, and its key has had another run since. */
+export async function hasLaterRun(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  if (row.trigger === undefined) return false
   const entry = await engine.get(row.trigger)
   return (entry && triggerRowOf(entry))?.run !== key
 }
