@@ -5,6 +5,8 @@ import { describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { z } from 'zod'
 import { step } from '../../../src/node/jobs/imported-step.ts'
+import { declaresSteps } from '../../../src/services/durable/replay/function-flags.ts'
+import { defineWork } from '../../../src/services/durable/work/interface.ts'
 import { testRun } from '../../../src/testing/test-run.ts'
 
 const stop = () => step.receive('stop', z.null())
@@ -37,6 +39,62 @@ describe('a plain await finishes, and is replayed', () => {
         return result
       })
       assert.deepEqual([await run.result(), run.problem], [42, undefined])
+    })
+})
+
+describe('a function that has returned', () => {
+  const awaits: Record<string, () => Promise<unknown>> = {
+    'a timer': () => pause(5),
+    'a read': () => readFile(import.meta.filename),
+  }
+  for (const [title, plain] of Object.entries(awaits))
+    it(`takes the steps that follow ${title}, also in a replay`, async () => {
+      const sent: string[] = []
+      const send = async (user: string): Promise<void> => {
+        for (const round of [1, 2]) {
+          await plain()
+          await step(`send ${user}`, () => void sent.push(user + round))
+          await step.sleep(`rest ${user}`, 1_000)
+        }
+      }
+      const run = testRun(async () => {
+        for (const user of await step('list', () => ['a', 'b'])) void send(user)
+        return 'returned'
+      })
+      assert.equal(await run.result(), 'returned')
+      assert.deepEqual([sent.toSorted(), run.problem], [['a1', 'a2', 'b1', 'b2'], undefined])
+    })
+
+  it('takes a step that follows a race without steps', async () => {
+    const sent: string[] = []
+    await testRun(async () => {
+      const user = await step('find', () => 'a')
+      void Promise.race([pause(50), pause(60)]).then(() => step('send', () => sent.push(user)))
+    }).result()
+    assert.deepEqual(sent, ['a'])
+  })
+
+  it('takes a first step that follows a timer, if it declares steps', async () => {
+    const sent: string[] = []
+    const send = declaresSteps(() => void pause(5).then(() => step('send', () => sent.push('a'))))
+    await testRun(defineWork('work', { send }).send).result()
+    assert.deepEqual(sent, ['a'])
+  })
+
+  const leftovers: Record<string, (timer: Promise<unknown>) => unknown> = {
+    'has taken no step': () => undefined,
+    'has raced it against a step': (timer) => Promise.race([timer, step('quick', () => 1)]),
+  }
+  for (const [title, main] of Object.entries(leftovers))
+    it(`does not wait for a timer if it ${title}`, async (test) => {
+      let hasFired = false
+      const timer = (): Promise<unknown> =>
+        pause(20_000, true, { signal: test.signal }).then(
+          () => (hasFired = true),
+          () => undefined,
+        )
+      await testRun(() => main(timer())).result()
+      assert.equal(hasFired, false)
     })
 })
 

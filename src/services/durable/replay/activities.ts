@@ -22,6 +22,8 @@ const unprunedMin = 1
 interface OwnedActivity<Owner> {
   readonly activity: Activity
   readonly owner: Owner
+  /** The code that started it may have been an input of a race with steps, and may have lost. */
+  mayBeRaced?: true
 }
 
 export class Activities<Owner> {
@@ -31,6 +33,10 @@ export class Activities<Owner> {
   add(activity: Activity, owner: Owner): void {
     if (this.#all.length >= this.#pruneAtLength) this.#pruneAtLength = 2 * this.open().length + unprunedMin
     this.#all.push({ activity, owner })
+  }
+
+  onRace(): void {
+    for (const each of this.open()) each.mayBeRaced = true
   }
 
   /** Drops the activities that have ended, and returns the rest. */

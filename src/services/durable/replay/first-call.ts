@@ -158,7 +158,8 @@ class FirstCall implements ThreadExecution {
     if (this.#isEnded || this.#replayer !== undefined) return
     const returned = this.#returned as Returned
     const value = 'result' in returned ? attempt(() => encode(returned.result)) : undefined
-    if (value === undefined || value.length > this.#history.valueBytesMax) {
+    const mayGetLateStep = (this.#activities?.open().length ?? 0) > 0 && hasDeclaredSteps(this.#called)
+    if (value === undefined || value.length > this.#history.valueBytesMax || mayGetLateStep) {
       this.#needReplayer()
       return
     }

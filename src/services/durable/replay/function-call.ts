@@ -181,6 +181,7 @@ export class FunctionCall {
     this.live = new LiveSteps(history, caller)
     this.pending = new PendingSteps(this.live)
     this.plainAwaits = new PlainAwaits(this, caller.thread(), () => caller.onChange())
+    this.#races.onHiddenInput = () => this.plainAwaits.activities.onRace()
     this.step = this.#stepIn({ branch: undefined, cleanupDepth: undefined })
   }
 
@@ -191,6 +192,12 @@ export class FunctionCall {
   /** The function gets no more steps or outcomes. Only its undos still run. */
   get isLeft(): boolean {
     return this.#phase.kind === 'undoing' || this.#phase.kind === 'settling'
+  }
+
+  /** Whether the function has returned a result, and code that it has not awaited may still ask for steps. */
+  get mayHaveLateSteps(): boolean {
+    if (this.#phase.kind !== 'returning' || 'continuation' in (this.returned as Returned)) return false
+    return this.askedCount > 0 || this.#isKnownToHaveSteps
   }
 
   changePhase(event: PhaseEvent): void {

@@ -2,7 +2,7 @@
  * Detects whether a function is working between its steps, in a *plain await*: an `await` of anything but a step.
  *
  * An `await` cannot be seen, but there are two signs of it. The code has started a timer or a request that has not ended. Or
- * there is no step that it could be awaiting. While code works, its run does not sleep, its scope does not settle, and a replay
+ * there is no step that it could be awaiting. While code works, its run does not sleep or end, its scope does not settle, and a replay
  * does not get ahead of it. Neither sign proves that the code will go on, so each wait is limited, and ends in a report.
  * A run that only may be working gives up its slot meanwhile (`../runs/execute/parked-executions.ts`).
  */
@@ -33,6 +33,7 @@ interface AwaitingCall {
   readonly progress: number
   readonly returned: unknown
   readonly isLeft: boolean
+  readonly mayHaveLateSteps: boolean
   readonly pending: ReadonlyMap<string, PendingStep>
   readonly scopes: { stepless(pendingCount: number): Iterable<readonly [Branch, 'all' | 'race']> } | undefined
 }
@@ -107,11 +108,11 @@ export class PlainAwaits {
 
   /** Call this at the start of a turn, when the function's promises have settled. */
   look(): void {
-    const { progress, isLeft } = this.#call
+    const { progress, isLeft, mayHaveLateSteps } = this.#call
     if (progress !== this.#progress) this.#progressAtMs = this.#waitedMs
     this.#progress = progress
     // A function without steps does all its work in plain awaits.
-    this.#all = progress === 0 || isLeft ? [] : this.#find()
+    this.#all = (progress === 0 && !mayHaveLateSteps) || isLeft ? [] : this.#find()
     this.#working = this.#all.filter(({ branch, isLasting }) => !isLasting && this.#hasTime(branch))
     this.hasSeenAny ||= this.#all.length > 0
     this.close()
@@ -138,10 +139,12 @@ export class PlainAwaits {
   }
 
   #find(): PlainAwait[] {
-    const { pending, scopes, returned } = this.#call
+    const { pending, scopes, returned, mayHaveLateSteps } = this.#call
     const found: PlainAwait[] = []
-    for (const { activity, owner: branch } of this.activities.open()) {
-      const isLive = branch === undefined ? returned === undefined : branch.state === 'running' && !branch.hasEnded
+    for (const { activity, owner: branch, mayBeRaced } of this.activities.open()) {
+      // The losers of races end with the run.
+      const mayGoOn = returned === undefined || (mayHaveLateSteps && mayBeRaced !== true)
+      const isLive = branch === undefined ? mayGoOn : branch.state === 'running' && !branch.hasEnded
       if (isLive)
         found.push({ branch, label: activity.label, isLasting: activity.isLasting, durationMs: activity.durationMs })
     }

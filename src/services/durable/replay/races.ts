@@ -91,6 +91,8 @@ export class RaceTracker {
   hiddenRaces = 0
   /** The steps that this run has asked for since the last microtask. Those of one race are a list. */
   recent: (TrackedStep | TrackedStep[])[] = []
+  /** Called when steps are raced against a hidden input. */
+  onHiddenInput: (() => void) | undefined
   #cohort: TrackedStep['cohort'] = {}
 
   onAsked(promise: Input, identity: StepIdentity, map: AllInput | undefined): TrackedStep {
@@ -323,6 +325,7 @@ function enter(tracker: RaceTracker, inputs: readonly Input[], race: Promise<unk
   if (fresh.length + inside.length > 0) tracker.recent.push([...fresh, ...inside])
   const entered = [...new Set(inputs.flatMap((input) => branches.get(input) ?? []))]
   if (entered.length === 0) return
+  if (hidden.length > 0) tracker.onHiddenInput?.()
   const all = new Set(inputs)
   for (const branch of entered) branch.isPartial = [...branch.open].some((input) => !all.has(input))
   const outside = tracker.positions

@@ -576,7 +576,7 @@ export class Replayer {
       this.#call.undos.writeNotes(this.#thread.clock.wallMs())
       if (this.#history.wasCutOff === true && !this.#isPastRecords) this.#call.noteCutOff()
     }
-    if (this.#isFinished) return this.#conclude()
+    if (this.#isFinished) return this.#mayGetLateStep ? this.#awaitLateStep() : this.#conclude()
     if (this.#pending.size === 0) return this.#awaitFunction()
     if (this.#isUnclaimed) return this.#send({ kind: 'claim' })
     this.#checkCode()
@@ -601,6 +601,20 @@ export class Replayer {
     if (this.#live.isRunning || this.#live.ended.size > 0) return false
     this.#executeAgain()
     return true
+  }
+
+  /** Perhaps nothing awaits the timer or the request, so a cancellation or a deadline ends the wait, and fails nothing. */
+  get #mayGetLateStep(): boolean {
+    const { mayHaveLateSteps, plainAwaits } = this.#call
+    if (!mayHaveLateSteps || !plainAwaits.isWorking) return false
+    return (this.#cancelReason ?? this.#thread.standIns) === undefined
+  }
+
+  /** The wait does not count towards the attempt's limit. `PlainAwaits` causes the next turn, unless a step does. */
+  #awaitLateStep(): void {
+    if (this.#residency.isDraining && this.#call.askedCount > 0) return this.#suspend(0)
+    this.#attemptTimer?.reset()
+    this.#writer.flush()
   }
 
   /** No record marks how far the function has to get for a step that was skipped. */
@@ -700,8 +714,8 @@ export class Replayer {
   /** Whether the function has to get through a plain await before the next record. */
   #isBehindRecords(): boolean {
     const { next, isRepeatingExactly } = this.#recorded
-    const { plainAwaits, progress, returned } = this.#call
-    if (next === undefined || returned !== undefined) return false
+    const { plainAwaits, progress, returned, mayHaveLateSteps } = this.#call
+    if (next === undefined || (returned !== undefined && !(mayHaveLateSteps && plainAwaits.isWorking))) return false
     const isShort = progress < (next.reached ?? 0)
     if (plainAwaits.isWorking) return isShort || (next.kind !== 'cancelled' && !this.#pending.has(idOf(next)))
     if (!isShort || !isRepeatingExactly || this.#thread.standIns !== undefined) return false
