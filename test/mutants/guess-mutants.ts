@@ -34,7 +34,7 @@ export const guessMutants: readonly TestedMutant[] = [
   {
     name: 'retry-ignores-live-handler',
     breaks: 'A retry does not wait for a failure handler that is still under way.',
-    file: `${runs}/end/failure-handlers.ts`,
+    file: `${runs}/read/unfinished-handler.ts`,
     find: 'run.row.failures?.isHandled !== true',
     replace: 'true',
     test: lateHandlers,
