@@ -118,6 +118,12 @@ async function owedUndo(program: Program): Promise<void> {
   await assert.rejects(order())
 }
 
+async function skippedStep(program: Program): Promise<void> {
+  const card = () => step.sleep('approval', hourMs).catch(() => step('refund', ignore))
+  const order = await served(program, () => step.race('pay', { card, cash: () => step('take', ignore) }))
+  await order()
+}
+
 async function failedMessage({ system, name, failUntilFixed }: Program): Promise<void> {
   const topic = defineTopic(name, z.number())
   await system.publish(topic, 1)
@@ -328,6 +334,7 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
   'undos-owed': [
     { cure: /--retry$/, inProgram: owedUndo },
     { cure: /--waive/, inProgram: owedUndo },
+    { cure: /--step .* --retry/, inProgram: skippedStep },
   ],
   'steps-failing': [
     {

@@ -45,6 +45,12 @@ describe('owed undos', slow, () => {
       const card = () => step('charge', () => 'card', { undo: refund }).then(() => Promise.reject(new Error('Fraud.')))
       await step.all('pay', { card }).catch(() => step.sleep('invoice', 3_600_000))
     },
+    async refunding() {
+      await step.sleep('packing', 3_600_000).catch(async () => {
+        await Promise.all([1, 2].map((part) => step('pay back', () => refund(`part ${part}`))))
+        await step('notify', () => refund('mail'))
+      })
+    },
     async order() {
       for (const part of [1, 2]) await step('charge', () => `${step.run.key}${part}`, { undo: refund })
       await step.sleep('packing', 3_600_000)
@@ -130,6 +136,35 @@ describe('owed undos', slow, () => {
       'undo-waived a step="charge" occurrence=2',
       'undo-retried function="order"',
     ])
+  })
+
+  it('include a skipped step, for which every hint names a command that works', async () => {
+    const run = await system.open(shop).refunding.with({ key: 'r' }).start()
+    await until(async () => (await run.describe()).state === 'waiting', 'the run waits')
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled' })
+    const retriesIn = (text: string): string[] => text.match(/(?<=cardumen )work undos .*--retry.* r$/gm) ?? []
+    const first = "work undos --step 'pay back' --retry --occurrence 1 r"
+    const asked = {
+      status: 0,
+      'work undos r': 0,
+      'work undos --function refunding': 0,
+      'work runs r': 0,
+      'work runs r --purge': 1,
+    }
+    for (const [words, code] of Object.entries(asked))
+      assert.deepEqual(retriesIn(await cardumen(words, code)), [first], words)
+
+    bank = 'up'
+    const outcomes: string[] = []
+    for (let hint: string | undefined = first; hint !== undefined && outcomes.length < 4;) {
+      const words = Array.from(hint.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word)
+      const { code, stdout, stderr } = await box.run(words)
+      outcomes.push(`${code} ${stdout.split('.')[0]?.trim()}`)
+      hint = retriesIn(stderr)[0]
+    }
+    assert.deepEqual(outcomes, ['1 r: still owed', '1 r: still owed', '0 r: undone'])
+    assert.deepEqual(refunds, ['part 1', 'part 2', 'mail'])
   })
 
   it('continue after the command has stopped waiting, and then bar a fork that is not forced', async () => {

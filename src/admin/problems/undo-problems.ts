@@ -1,11 +1,18 @@
 /** The runs that owe an undo, as one problem for each function. */
 import { lastArgument, shellWord } from '../../os/command-word.ts'
 import { pageOfRuns, storedProblemOf, summariesOf, totalOf } from '../../services/durable/runs/read/inspect.ts'
+import type { OwedUndo } from '../../services/durable/run-types.ts'
 import type { System } from '../../services/system.ts'
 import { type Problem, problem } from './system-problem.ts'
 
 const countedRunsMax = 10_000
 const functionsMax = 200
+const skippedAdvice = 'Run the skipped step by its name if it is still needed. Otherwise waive it.'
+
+/** The name alone is refused if several skipped steps have it. */
+export function skippedStepCommand(key: string, { step, occurrence }: OwedUndo): string {
+  return `cardumen work undos --step ${shellWord(step)} --retry --occurrence ${occurrence} ${lastArgument(key)}`
+}
 
 export async function undoProblems(system: System): Promise<Problem[]> {
   const { engine } = system.internals.member
@@ -17,9 +24,8 @@ export async function undoProblems(system: System): Promise<Problem[]> {
     const [oldest] = sample.sort((left, right) => (left.endedAtMs ?? Infinity) - (right.endedAtMs ?? Infinity))
     if (oldest?.owedUndos === undefined) return []
     const all = `cardumen work undos --function ${shellWord(functionName)}`
-    const isSkipped = oldest.owedUndos[0]?.reason === 'skipped'
-    // No advice names a skipped step, since only a person can tell whether it should run.
-    const retry = isSkipped ? [] : [`${all} --retry`]
+    const skipped = oldest.owedUndos.find(({ reason }) => reason === 'skipped')
+    const retry = skipped === undefined ? `${all} --retry` : skippedStepCommand(oldest.key, skipped)
     return problem('undos-owed', {
       subject: functionName,
       count,
@@ -27,7 +33,8 @@ export async function undoProblems(system: System): Promise<Problem[]> {
       sinceMs: oldest.endedAtMs,
       example: oldest.key,
       why: `${oldest.key}: ${oldest.owedUndos[0]?.message}`,
-      commands: [all, ...retry, `cardumen work undos --waive ${lastArgument(oldest.key)}`],
+      ...(skipped && { next: skippedAdvice }),
+      commands: [all, retry, `cardumen work undos --waive ${lastArgument(oldest.key)}`],
     })
   })
   return (await Promise.all(looks)).flat()

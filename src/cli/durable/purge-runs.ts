@@ -8,7 +8,7 @@ import { stateFolderOf } from '../../node/local/state-folder.ts'
 import { hostOf } from '../../node/joining/open-engine.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { RunDeletion, RunFilter } from '../../services/durable/run-types.ts'
+import type { OwedUndo, RunDeletion, RunFilter } from '../../services/durable/run-types.ts'
 import { noteOwners } from '../compute/program-owners.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -17,6 +17,8 @@ import { joinExisting, joinUnlessFull, openExisting } from '../shell/joined.ts'
 import { confirmMany, mayAsk } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
+import { unlessRemoved } from '../../admin/run-changes.ts'
+import { describeRun } from '../../services/durable/runs/read/inspect.ts'
 import { stepLabelOf, undoAdviceFor } from './undos-command.ts'
 import { knownRunsOfKey, PurgeChoice } from './purge-choice.ts'
 
@@ -58,11 +60,11 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   const owing = result.kept.find(({ reason }) => reason === 'owes-undos')
   if (key !== undefined && result.deleted === 0) {
     note(`${oneLine(key)}: not purged, since ${owing === undefined ? 'it has not ended' : 'undos are owed'}`)
-    if (owing !== undefined) note(owingAdviceFor(owing.key))
+    if (owing !== undefined) note(owingAdviceFor(owing.key, await owedUndosOf(engine, owing.key)))
     return exitCode.failed
   }
   noteKept(result, choice.sparedFailures.size, (key ?? filter.tag ?? filter.prefix ?? filter.text) !== undefined)
-  if (owing !== undefined) note(owingAdviceFor('KEY'))
+  if (owing !== undefined) note(owingAdviceFor(undefined))
   const folder = stateFolderOf(options)
   const host = await hostOf(folder)
   if (host !== undefined) await freeEtcd(folder, host, options)
@@ -129,8 +131,12 @@ function printResult({ deleted: purged, waived }: RunDeletion, { json }: PurgeOp
     note(oneLine(`Waived the undos of ${key}: ${undos.map(stepLabelOf).join(', ')}`))
 }
 
-function owingAdviceFor(key: string): string {
-  return `${undoAdviceFor(key)}\n  or give them up with the run: cardumen work runs --purge --waive-undos ${lastArgument(key)}`
+async function owedUndosOf(engine: Engine, key: string): Promise<readonly OwedUndo[] | undefined> {
+  return (await describeRun(engine, key, { stepsLimit: 0 }).catch(unlessRemoved))?.owedUndos
+}
+
+function owingAdviceFor(key: string | undefined, undos?: readonly OwedUndo[]): string {
+  return `${undoAdviceFor(key, undos)}\n  or give them up with the run: cardumen work runs --purge --waive-undos ${lastArgument(key ?? 'KEY')}`
 }
 
 /** Deleting frees nothing in etcd by itself. An etcd with room is left to its own compaction. */

@@ -358,7 +358,7 @@ async function printRuns(pages: AsyncIterable<readonly RunSummary[]>, options: O
         : tableOf(columns, page, { hasHeading: count === 0 }),
     )
     for (const run of page) if (isStuck(run)) advice.add(adviceFor(run, 'KEY'))
-    if (page.some((run) => run.owedUndos !== undefined)) advice.add(undoAdviceFor('KEY'))
+    if (page.some((run) => run.owedUndos !== undefined)) advice.add(undoAdviceFor(undefined))
     count += page.length
     await outputDrained()
   }

@@ -1,6 +1,7 @@
 /** `cardumen work undos`: lists the undos that runs still owe, and retries or waives them. */
 import { usageError } from '../../admin/errors.ts'
 import { hiddenFields } from '../../admin/hiding.ts'
+import { skippedStepCommand } from '../../admin/problems/undo-problems.ts'
 import { changeQuietly, changesAtOnce, unlessRemoved } from '../../admin/run-changes.ts'
 import { counted, duration } from '../../admin/units.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -71,20 +72,26 @@ export const undosCommand = defineCommand({
       if (rows.length > 0 || key !== undefined) owed.set(run.key, rows)
     }
     if (options.retry ?? options.waive) return await changeAll(system, owed, options, key !== undefined)
-    return list([...owed.values()].flat(), options, key)
+    return list([...owed.values()].flat(), options)
   },
 })
 
-export function undoAdviceFor(key: string, undos: readonly OwedUndo[] = []): string {
-  const hasSkipped = undos.some(({ reason }) => reason === 'skipped')
-  return [
-    '\nTo settle the undos that a run owes:',
-    `fix the cause, and run them again: cardumen work undos --retry ${lastArgument(key)}`,
-    ...(hasSkipped
-      ? [`or run a step that was skipped: cardumen work undos --step STEP --retry ${lastArgument(key)}`]
-      : []),
-    `or undo the steps yourself, and then: cardumen work undos --waive ${lastArgument(key)}`,
-  ].join('\n  ')
+/**
+ * @param key - undefined for several runs.
+ * @param undos - undefined if they are not known.
+ */
+export function undoAdviceFor(key: string | undefined, undos?: readonly OwedUndo[]): string {
+  const last = lastArgument(key ?? 'KEY')
+  const skipped = undos?.find(({ reason }) => reason === 'skipped')
+  const ways: string[] = []
+  if (undos?.some(({ reason }) => reason !== 'skipped') !== false)
+    ways.push(`fix the cause, and run them again: cardumen work undos --retry ${last}`)
+  if (key !== undefined && skipped !== undefined)
+    ways.push(`run the skipped step, if it is still needed: ${skippedStepCommand(key, skipped)}`)
+  else if (undos === undefined || skipped !== undefined)
+    ways.push(`run a skipped step, if it is still needed: cardumen work undos --step STEP --retry ${last}`)
+  ways.push(`settle them yourself, and then: cardumen work undos --waive ${last}`)
+  return `\nTo settle the undos that a run owes:\n  ${ways.join('\n  or ')}`
 }
 
 export function stepLabelOf({ step, occurrence }: OwedUndo): string {
@@ -111,12 +118,13 @@ async function rowsOf(system: System, run: RunSummary, wanted: Choice): Promise<
     .map((undo) => ({ key, functionName, state, ...(endedAtMs !== undefined && { endedAtMs }), ...undo }))
 }
 
-function list(rows: readonly Row[], { json }: Options, key = 'KEY'): void {
+function list(rows: readonly Row[], { json }: Options): void {
   if (json === true) for (const row of rows) print(JSON.stringify(row))
   else if (rows.length === 0) note('No such undo is owed.')
   else {
     print(tableOf(columns, rows))
-    note(undoAdviceFor(key, rows))
+    const [key, otherKey] = new Set(rows.map((row) => row.key))
+    note(undoAdviceFor(otherKey === undefined ? key : undefined, rows))
   }
 }
 
@@ -151,8 +159,14 @@ async function changeAll(
       result = await outcomeOfChildren(system, key, untilMs)
     if (result.outcome === 'undone' || result.outcome === 'waived') settled++
     print(options.json === true ? JSON.stringify(result) : resultText(result))
+    if (hasKey && result.outcome === 'owed' && options.json !== true) await noteSkippedStep(system, key)
   }
   return settled === keys.length ? exitCode.ok : exitCode.failed
+}
+
+async function noteSkippedStep({ runs }: System, key: string): Promise<void> {
+  const undos = (await runs.get(key).describe({ stepsLimit: 0 }).catch(unlessRemoved))?.owedUndos
+  if (undos?.some(({ reason }) => reason === 'skipped') === true) note(undoAdviceFor(key, undos))
 }
 
 function childWarningOf(call: Row): string {
@@ -178,10 +192,16 @@ async function outcomeOf(system: System, key: string, untilMs: number, wanted: C
   const run = await handle.describe({ stepsLimit: 0 }).catch(unlessRemoved)
   if (run === undefined) return { key, outcome: 'undone' }
   if (run.endedAtMs === undefined) return { key, outcome: 'pending', message: run.problem }
-  const [left] = await rowsOf(system, run, wanted)
-  if (left === undefined) return { key, outcome: 'undone' }
+  // A skipped step that has run may have led the function to another.
+  const [left = run.owedUndos?.find(({ reason }) => reason === 'skipped')] = await rowsOf(system, run, wanted)
+  if (left === undefined)
+    return { key, outcome: 'undone', ...(run.owedUndos && { message: 'The run still owes other undos.' }) }
   // The run's problem says why an undo could not be run.
-  return { key, outcome: 'owed', message: left.reason === 'failed' ? left.message : run.problem }
+  return {
+    key,
+    outcome: 'owed',
+    message: left.reason === 'failed' || left.reason === 'skipped' ? left.message : run.problem,
+  }
 }
 
 /** A run passes the undos of a call on to its child, so it owes nothing although they may still fail. */

@@ -154,7 +154,9 @@ const spanish: Readonly<Record<ProblemKind, (problem: Problem) => readonly [summ
   ],
   'undos-owed': (each) => [
     `Con compensaciones pendientes: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
-    'Corrija la causa y reintente las compensaciones. O deshaga los pasos por su cuenta y descártelas.',
+    each.commands.some((command) => command.includes(' --step '))
+      ? 'Ejecute el paso omitido por su nombre si todavía hace falta. Si no, descártelo.'
+      : 'Corrija la causa y reintente las compensaciones. O deshaga los pasos por su cuenta y descártelas.',
   ],
   'steps-failing': (each) => [
     `Con fallas repetidas: ${many(each, 'ejecución', 'ejecuciones')} de ${each.subject}`,
