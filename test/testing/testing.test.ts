@@ -88,6 +88,16 @@ describe('a run under a test', () => {
     assert.match(run.problem ?? '', /A cancellation skipped "release"/)
   })
 
+  it('ends a cancelled loop that catches every error without a wait, and names the loop', async ({ mock }) => {
+    mock.method(process, 'emitWarning', () => undefined)
+    const run = testRun(async () => {
+      for (;;) await step.sleep('pause', dayMs).catch(() => undefined)
+    })
+    await run.cancel()
+    await assert.rejects(run.result(), { code: 'cancelled', message: /"pause", in a loop that kept catching/ })
+    assert.equal(run.elapsedMs, 0)
+  })
+
   it('has attempts, continues as a new run, and knows the classes of errors', async () => {
     const count = async (left: number): Promise<number> =>
       left > 0 ? await step.continueAs(count, left - 1) : step.run.attempt < 2 ? assert.fail() : step.run.attempt

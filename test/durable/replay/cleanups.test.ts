@@ -299,6 +299,7 @@ describe('a work without options', () =>
       events: ['cancel'],
       log: 'a -a cancelled',
       problem: /in a loop that kept catching its cancellation/,
+      error: /The run was left at "go", in a loop that kept catching its cancellation: rethrow that error\.$/,
     },
     'stops a library through the signal of its run': { main: listen, events: ['cancel'], log: 'a tidy cancelled' },
     'stops a library through the signal of its branch': {

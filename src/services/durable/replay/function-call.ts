@@ -152,6 +152,8 @@ export class FunctionCall {
   #leftCalls: readonly PendingStep[] | undefined
   /** Sentences that the run reports as its problem after its end. */
   readonly remarks: string[] = []
+  /** Set once the cancelled function hangs in a loop that swallows its cancellation. It is a sentence for the run's error. */
+  endlessLoop: string | undefined
   /** Whether the function or one of its branches has read `step.signal`. */
   hasSignal = false
   /** The function states that no plain step in `catch` or `finally` undoes an earlier one. */
@@ -472,13 +474,15 @@ export class FunctionCall {
 
   /**
    * Rejects a step of cancelled code. After `entriesMax` refusals the step hangs instead, which stops a loop that
-   * swallows every error.
+   * swallows every error. A lower limit would also stop a long loop that does end, and so lose the cleanup behind it.
    */
   #refuse(name: string, cancellation: Error): Promise<never> {
-    if (++this.#refusals === entriesMax)
-      this.remarks.push(
-        `The run was left at "${name}", in a loop that kept catching its cancellation: rethrow that error.`,
-      )
+    if (++this.#refusals === entriesMax) {
+      const remark = `The run was left at "${name}", in a loop that kept catching its cancellation: rethrow that error.`
+      this.remarks.push(remark)
+      if (this.#root.cancellation !== undefined) this.endlessLoop = remark
+      this.#caller.onChange()
+    }
     if (this.#refusals >= entriesMax) return never()
     this.#expectRejections()
     const refusal = Promise.reject(cancellation)

@@ -989,8 +989,11 @@ export class Replayer {
     if (this.#cancelReason === undefined) return
     const isListening = hasSteps && this.#call.hasSignal && this.#recorded.isEmpty
     if (isListening && this.#cancelIfAsked()) return this.#turns.soon()
+    const { endlessLoop, plainAwaits } = this.#call
+    if (endlessLoop !== undefined && !plainAwaits.isWorking) return this.#abandon(endlessLoop)
     const remark = hasSteps
-      ? 'The function awaited something that is not a step, and was left there: move that wait into a step.'
+      ? (endlessLoop ??
+        'The function awaited something that is not a step, and was left there: move that wait into a step.')
       : undefined
     const timeoutMs = this.#cleanup === undefined ? overtimeMs / 2 : graceMs
     this.#turns.afterIdle(timeoutMs, () => this.#abandon(remark))
