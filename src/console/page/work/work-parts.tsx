@@ -107,7 +107,7 @@ const t = words(
       'cannot-undo': 'La compensación no se puede ejecutar: deshaga el paso por su cuenta y descártela',
       'not-named':
         'Un paso omitido, o la compensación de una hija, solo se ejecuta desde su fila en la página de la ejecución',
-      'late-handler': 'Un manejador de fallos podría sobrescribir el éxito de su ejecución',
+      'late-handler': 'Un manejador de fallas podría sobrescribir el éxito de su ejecución',
       'not-ended': 'La ejecución o una hija no ha terminado: cancélela primero',
       'owes-undos': 'La ejecución o una hija tiene compensaciones pendientes: resuélvalas, o descártelas al eliminar',
       unreadable: 'La ejecución o una hija no se puede leer',
