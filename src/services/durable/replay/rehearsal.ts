@@ -5,7 +5,7 @@
  * The function cannot get past a new step without a result, and a renamed step looks like a new one until the function
  * ends. So new steps get stand-ins, one kind after the other, and the journal fits if any leads to all its records.
  */
-import { decode } from '../../../base/codec/codec.ts'
+import { decode, encode } from '../../../base/codec/codec.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { Entry, ReplayEnd, RunHistory, StepIdentity } from '../../../platform/journal.ts'
@@ -71,6 +71,7 @@ export class Rehearsals {
   #isIndependent: boolean | undefined
   /** The answers of `endsBranch`, by the id of the step. */
   readonly #endsBranch = new Map<string, boolean>()
+  #hasCleanup: boolean | undefined
   #next = Promise.withResolvers<(stage: Stage) => Promise<unknown>>()
 
   /** @param onEnd - a rehearsal has ended, so its question now has an answer. */
@@ -120,6 +121,13 @@ export class Rehearsals {
         this.#endsBranch.set(step.id, step.branch?.hasEnded === true && !step.branch.hasReacted)
     })
     return undefined
+  }
+
+  /** Whether a cancelled function would clean up after these bodies, however they end. Undefined while a rehearsal finds that out. */
+  hasCleanupAfter(bodies: readonly StepIdentity[], cancellation: Error): boolean | undefined {
+    if (this.#hasCleanup === undefined)
+      this.#begin(async (stage) => (this.#hasCleanup = await hasCleanupAfter(bodies, cancellation, stage)))
+    return this.#hasCleanup
   }
 
   /** Calls `onAnswer` when a rehearsal has found the answer of `reactionsAmong`. */
@@ -204,6 +212,18 @@ function withFailures(journal: readonly Entry[], errors: ReadonlyMap<string, Uin
   return journal.toReversed().map(replace).toReversed()
 }
 
+async function hasCleanupAfter(bodies: readonly StepIdentity[], cancellation: Error, stage: Stage): Promise<boolean> {
+  const atMs = stage.clock.wallMs()
+  for (const kind of ['failed', 'done'] as const) {
+    const value = encode(kind === 'failed' ? cancellation : undefined)
+    const journal = [...stage.history.journal, ...bodies.map((step) => ({ kind, ...step, atMs, attempt: 1, value }))]
+    const standIn = { value: anything(), ofRecords: new Set(bodies.map(idOf)) }
+    const { end, newSteps, skipped } = await replayWith(stage, { journal, code: 'changed' }, standIn)
+    if (end === 'stuck' || newSteps.size + skipped.length > 0) return true
+  }
+  return false
+}
+
 /** Whether the function asks for all its other records while these steps are still under way. */
 async function isIndependentOf(steps: readonly StepIdentity[], stage: Stage): Promise<boolean> {
   const ids = new Set(steps.map(idOf))
@@ -224,7 +244,7 @@ function mayPrecedeRecords({ request, latest }: PendingStep): boolean {
 function replayWith(
   stage: Stage,
   records: Pick<RunHistory, 'journal' | 'code'>,
-  standIn: { readonly value: unknown } | undefined,
+  standIn: { readonly value: unknown; readonly ofRecords?: ReadonlySet<string> } | undefined,
 ): Promise<Replay> {
   const { promise, resolve } = Promise.withResolvers<Replay>()
   const { key, input, attempt, attempts, startedAtMs, wasCutOff, hasPlainCleanups } = stage.history
@@ -260,7 +280,7 @@ function replayWith(
       return []
     },
     resultOf({ id, identity, request }, result) {
-      if (!newSteps.has(id)) return result
+      if (!newSteps.has(id) && standIn?.ofRecords?.has(id) !== true) return result
       firstStandIn ??= identity
       return request.type === 'step' && request.drawToken !== undefined ? request.drawToken() : standIn?.value
     },

@@ -1021,7 +1021,33 @@ export class Replayer {
     this.#turns.soon()
   }
 
+  /** A body that ignores its signal must not keep a run without a cleanup from ending. Returns true if that ends the turn. */
+  #leavesDeafBodies(): boolean {
+    const bodies = this.#live.stoppingBodies
+    if (this.#cleanup?.isOverdue !== true || bodies.length === 0 || this.#needsStoppingCode) return false
+    if (this.#writer.kept === undefined || !this.#hasWholeJournal || this.#call.isLeft) return false
+    const cancellation = cancellationOf(this.#history.key, this.#cancelReason ?? 'timed-out')
+    const steps = bodies.map(({ identity }) => identity)
+    this.#rehearsals ??= this.#rehearsalsOf(this.#target as DurableFunction)
+    const hasCleanup = this.#rehearsals === undefined || this.#rehearsals.hasCleanupAfter(steps, cancellation)
+    if (hasCleanup === false) this.#endBesideStoppingCode()
+    return hasCleanup !== true
+  }
+
+  /** Whether an undo, a parent or a child depends on the end of the cancelled code. */
+  get #needsStoppingCode(): boolean {
+    const mustUndo = this.#call.undos?.latest !== undefined || this.#live.stoppingBodies.some(hasUndo)
+    return mustUndo || this.#history.isAwaited === true || this.#live.stoppingChildren.length > 0
+  }
+
+  #endBesideStoppingCode(): void {
+    this.#endCancelled(
+      `The run ended while ${listOf(this.#stoppingCode())} was still running, which ignores its signal.`,
+    )
+  }
+
   #advance(): void {
+    if (this.#leavesDeafBodies()) return
     if (this.#isStopping()) return this.#awaitStop()
     if (this.#call.phase.kind === 'abandoning') return this.#leaveOnceStopped()
     if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
@@ -1167,11 +1193,8 @@ export class Replayer {
   #concludeCancelled(cleanup: Cleanup): void {
     if (this.#thread.standIns !== undefined) return this.#endCancelled()
     if (this.#deliverSuccess()) return
-    const code = this.#stoppingCode()
-    const mustUndo = this.#call.undos?.latest !== undefined || this.#live.stoppingBodies.some(hasUndo)
-    const isNeeded = mustUndo || this.#history.isAwaited === true || this.#live.stoppingChildren.length > 0
-    if (code.length > 0 && cleanup.isOverdue && !isNeeded)
-      return this.#endCancelled(`The run ended while ${listOf(code)} was still running, which ignores its signal.`)
+    if (this.#stoppingCode().length > 0 && cleanup.isOverdue && !this.#needsStoppingCode)
+      return this.#endBesideStoppingCode()
     if (this.#isStopping()) return this.#advance()
     this.#follow(afterCleanup(this.#situation, remarkOf(this.#call.phase)))
   }
