@@ -284,13 +284,14 @@ describe('the inbox', () => {
       for (const key of ['k', 'k/child']) await assert.rejects(result(world, key), { code: 'cancelled' })
     }))
 
-  it('retries a failed child with its parent', () =>
+  it('retries a parent only after its child that someone has cancelled', () =>
     play(async (world) => {
       await start(world, 'awaitNap', 5_000)
       await world.sleep(1_000)
       await world.on('m4', (system) => system.runs.get('k/child').cancel())
       await assert.rejects(result(world), { code: 'handler-failed' })
-      await world.on('m4', (system) => system.runs.get('k').retry())
+      const retry = (key: string) => world.on('m4', (system) => system.runs.get(key).retry())
+      assert.deepEqual([await retry('k'), await retry('k/child'), await retry('k')], [false, true, true])
       assert.equal(await result(world), 5_000)
     }))
 })
