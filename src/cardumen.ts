@@ -137,6 +137,7 @@ export type {
   QueueDescription,
   QueueEmptyOptions,
   QueueOptions,
+  StoredLimits,
   QueuePauseOptions,
 } from './services/durable/run-types.ts'
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'
