@@ -183,7 +183,9 @@ export class FunctionCall {
     this.live = new LiveSteps(history, caller)
     this.pending = new PendingSteps(this.live)
     this.plainAwaits = new PlainAwaits(this, caller.thread(), () => caller.onChange())
-    this.#races.onHiddenInput = () => this.plainAwaits.activities.onRace()
+    // V8 allocates a function in the old generation if it is assigned to a property where it is written.
+    const onHiddenInput = (): void => this.plainAwaits.activities.onRace()
+    this.#races.onHiddenInput = onHiddenInput
     this.step = this.#stepIn({ branch: undefined, cleanupDepth: undefined })
   }
 
