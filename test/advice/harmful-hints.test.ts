@@ -58,7 +58,7 @@ describe('in a pool with --multi-user', needsPostgres, () => {
     }
     const seenByBen = await awaited(ben, 'runs-failed')
     assert.match(seenByBen.why, /^of-ana is a program of ana\./)
-    assert.deepEqual(seenByBen.commands, ['cardumen logs of-ana'])
+    assert.deepEqual(seenByBen.commands, ['cardumen logs ana:of-ana'])
     await run(ben, (await awaited(ben, 'runs-failed', 'ana')).commands.at(-1) ?? '', 'ana')
     assert.partialDeepStrictEqual(await awaited(ben, 'runs-failed'), { count: 1, example: 'of-ben' })
   })

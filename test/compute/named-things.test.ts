@@ -131,10 +131,10 @@ describe('a pool with --multi-user, and people on other hosts', needsPostgres, (
     }
   })
 
-  it("the name of one's own program never selects a colleague's, and a colleague's is named as such", async () => {
+  it("a name selects only one's own program, and a colleague's is named with its person", async () => {
     await as('ana', 'exec -d --name week TOP/train')
     await eventually(async () => assert.equal(await stateOf('week'), 'running'))
-    assert.match(await onTerminal('ben', 'kill train', 'n'), /is a program of ana.*Nothing was changed/s)
+    assert.match((await as('ben', 'kill train')).stderr, /No running program of yours is named "train"/)
     await as('ben', 'exec -d --name train true')
     await as('ben', 'wait train')
     const refused = await as('ben', 'kill train')
@@ -142,9 +142,20 @@ describe('a pool with --multi-user, and people on other hosts', needsPostgres, (
     assert.match(refused.stderr, /No running program of yours is named "train". train is done/)
     assert.equal(await stateOf('week'), 'running')
 
-    for (const line of ['exec -d --after week true', 'freeze week', 'kill week', 'wait week', 'retry week'])
-      assert.match((await as('ben', line)).stderr, /week is a program of ana\./, line)
-    assert.match((await as('ben', 'work runs week --cancel')).stderr, /week is a program of ana\./)
+    for (const line of [
+      'exec -d --after week true',
+      'freeze week',
+      'kill week',
+      'wait week',
+      'retry week',
+      'logs week',
+    ])
+      assert.match((await as('ben', line)).stderr, /You have no program named "week".*call it ana:week/s, line)
+    await as('ben', 'exec -d --name week echo mine')
+    assert.equal((await as('ben', 'wait week')).code, 0)
+    assert.match((await as('ben', 'logs week')).stdout, /mine/)
+    assert.match((await as('ben', 'ps')).stdout, /^ana:week .*running/m)
+    assert.match((await as('ben', 'kill ana:week')).stdout, /week is cancelled/)
     assert.doesNotMatch((await as('ana', 'wait week')).stderr, /program of/)
   })
 

@@ -7,8 +7,7 @@ import { after, before, describe, it } from 'node:test'
 import { reportsOf } from '../../src/admin/member-reports.ts'
 import { slowStepProblems } from '../../src/admin/problems/steps.ts'
 import { defineWork, join, step } from '../../src/cardumen.ts'
-import { type Detached, findDetached } from '../../src/services/detached/inspect.ts'
-import { programs } from '../../src/services/detached/client.ts'
+import { type Detached } from '../../src/services/detached/inspect.ts'
 import { type RunOptions, Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
@@ -111,18 +110,6 @@ describe('a batch queue', slow, () => {
     await output(['wait', 'one/2', 'one/1'], 124)
     await output(['retry', 'one/1', '--wait'], 7)
     assert.equal(notes('one').length, 2)
-  })
-
-  it("warns before it takes the name of a colleague's program, but not of one's own", async () => {
-    await submit('mine', '--retries 0', 'true')
-    await output(['wait', 'mine'])
-    await using system = await join({ home: sandbox.home })
-    const { program } = (await findDetached(system, 'mine')) as Detached
-    const exec = system.open(programs).exec.with({ key: 'theirs' })
-    await (await exec.start({ ...program, submitter: 'colleague@b' }, { kind: 'run', commands: [] })).result()
-    assert.match(await submit('theirs', '-n 1', 'true'), /ended program of colleague@b.*deletes its logs/)
-    assert.doesNotMatch(await submit('mine', '-n 1', 'true'), /Warning/)
-    await output(['wait', 'theirs', 'mine'])
   })
 
   it('refuses a sweep that no host can start', async () => {

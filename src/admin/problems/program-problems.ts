@@ -72,12 +72,19 @@ export async function aboutProgram(
   const { example = '' } = found
   const [run] = await system.internals.member.engine.runs.read([example])
   if (run?.facts.module !== workModuleOf(workName)) return found
-  const commands = commandsOf(lastArgument(example))
   // The run may be damaged, or just removed.
   const detached = await findDetached(system, example).catch(() => undefined)
   const person = detached === undefined ? '' : personOf(detached.program)
-  if (person === '' || person === personName()) return { ...found, commands }
-  return { ...found, why: `${example} is a program of ${person}. ${found.why}`, commands: commands.slice(0, 1) }
+  if (person === '' || person === personName()) return { ...found, commands: commandsOf(lastArgument(example)) }
+  const commands = [`cardumen logs ${lastArgument(await nameOfRun(system, example))}`]
+  return { ...found, why: `${example} is a program of ${person}. ${found.why}`, commands }
+}
+
+/** The name by which this person's commands reach a run: its key, unless it is a colleague's program. */
+export async function nameOfRun(system: System, key: string): Promise<string> {
+  const { nameFor } = await import('../../services/detached/client.ts')
+  const detached = await findDetached(system, key).catch(() => undefined)
+  return detached === undefined ? key : nameFor(detached, personName())
 }
 
 function commandsFor(name: string): string[] {

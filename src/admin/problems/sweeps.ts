@@ -6,6 +6,7 @@ import { reportedProgressOf } from '../../services/durable/runs/read/inspect.ts'
 import { readDrainedHosts } from '../../services/members/drained-hosts.ts'
 import type { System } from '../../services/system.ts'
 import { type Problem, problem } from './system-problem.ts'
+import { nameOfRun } from './program-problems.ts'
 
 const sweepsMax = 32
 /** A sweep that ends at night is looked at in the morning. */
@@ -21,13 +22,14 @@ export async function sweepProblems(system: System, nowMs: number): Promise<Prob
     .filter(({ facts }) => nowMs - facts.atMs < shownAfterEndMs || !finishedStates.some((end) => end === facts.state))
     .map(async ({ key }) => {
       const status = (await reportedProgressOf(engine, key)) as Status | undefined
+      const name = status?.failingHosts === undefined ? key : await nameOfRun(system, key)
       return (status?.failingHosts ?? []).map(({ host, count }) =>
         problem('host-failing', {
           subject: host,
           count,
           example: key,
           why: `${count} items in a row have failed there, while items succeed on other hosts.`,
-          commands: [`cardumen logs ${lastArgument(key)}`, `cardumen drain ${shellWord(host)} --wait-for-programs`],
+          commands: [`cardumen logs ${lastArgument(name)}`, `cardumen drain ${shellWord(host)} --wait-for-programs`],
         }),
       )
     })

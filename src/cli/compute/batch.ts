@@ -13,7 +13,6 @@ import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { note, print } from '../shell/terminal.ts'
 import { namedProgram, stateText } from './detached.ts'
-import { noteOwner } from './program-owners.ts'
 import { failuresOption, retriesMax } from './attached-sweep.ts'
 
 const progressMs = 2_000
@@ -32,7 +31,7 @@ export const waitCommand = defineCommand({
     'that of the first program that has failed; for a sweep, that of the failed item with the lowest number. 124 at the time limit, and 143 after "cardumen kill".',
   async run(options, names: readonly string[]) {
     await using system = await joinExisting(options)
-    for (const name of names) noteOwner(await namedProgram(system, name))
+    for (const name of names) await namedProgram(system, name)
     let firstFailure = 0
     for (const name of names) {
       const code = await waitFor(system, name)
@@ -64,7 +63,6 @@ export const retryCommand = defineCommand({
     const { resubmit } = await import('../../services/detached/client.ts')
     await using system = await joinExisting(options)
     const before = await namedProgram(system, name)
-    noteOwner(before)
     if (!before.hasEnded)
       throw new CardumenError('run-exists', stateText(before), { hint: 'Wait for its end, or kill it first.' })
     if (before.state === 'done') {
@@ -91,7 +89,8 @@ async function waitFor(system: System, name: string): Promise<number> {
 
 async function untilEnded(system: System, name: string): Promise<Detached> {
   const { declareWait, findStuckWaits, withStuckReason } = await import('../../node/detached/stuck-waits.ts')
-  await using _wait = await declareWait(system, name)
+  const { name: key } = await namedProgram(system, name)
+  await using _wait = await declareWait(system, key)
   let result: Promise<unknown> | undefined
   let now: Detached | undefined
   let told: string | undefined
@@ -99,7 +98,7 @@ async function untilEnded(system: System, name: string): Promise<Detached> {
     const { clock } = system.internals.member
     // Its error may be that of the wait, so the stored state decides.
     result ??= system.runs
-      .get(name)
+      .get(key)
       .result()
       .catch(() => undefined)
     const mayHaveEnded = await settlesWithin(clock, progressMs, result)

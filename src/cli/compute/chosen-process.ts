@@ -1,20 +1,18 @@
-/** Finds the process that `cardumen kill` means. A name that is one's own program's never selects a colleague's. */
+/** Finds the process that `cardumen kill` means. Only a process id selects a colleague's. */
 import { usageError } from '../../admin/errors.ts'
 import { type ListedProgram, locationOf, programName, programsOf } from '../../admin/running-programs.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import { personName } from '../../os/user-name.ts'
 import type { Detached } from '../../services/detached/inspect.ts'
 import { personOf } from '../../services/detached/interface.ts'
 import type { System } from '../../services/system.ts'
-import { confirmIfWatched, mayAsk } from '../shell/question.ts'
 import { isProcessOf, stateText } from './detached.ts'
 import { isColleague, noteColleague } from './program-owners.ts'
 
 /**
  * @param wanted - a process id, `PID@MEMBER` or a file name.
  * @param namesake - the ended detached program with that name.
- * @throws CardumenError `process-unknown`, or `option-invalid` if several have the name; Declined.
+ * @throws CardumenError `process-unknown`, or `option-invalid` if several have the name.
  */
 export async function chosenProcess(system: System, wanted: string, namesake?: Detached): Promise<ListedProgram> {
   const { listed } = await programsOf(system)
@@ -27,20 +25,13 @@ export async function chosenProcess(system: System, wanted: string, namesake?: D
     const known = detached.find((other) => !other.hasEnded && isProcessOf(other, each))
     return known === undefined ? each.info.person : personOf(known.program)
   }
-  const own = byName.filter((each) => personFor(each) === personName())
-  const isOwnName =
-    own.length > 0 ||
-    [...(namesake ? [namesake] : []), ...detached].some(
-      ({ name, program }) =>
-        personOf(program) === personName() && [name, program.file.replace(/^.*\//s, '')].includes(wanted),
-    )
-  const found = [...byId, ...(isOwnName ? own : byName).filter(isRunning)]
+  const own = byName.filter((each) => !isColleague(personFor(each)))
+  const found = [...byId, ...own.filter(isRunning)]
   const [first, ...others] = found
   if (first === undefined) throw noProcess(wanted, namesake, byName.filter(isRunning))
   if (others.length > 0) throw severalProcesses(wanted, found)
   const person = personFor(first)
   noteColleague(`${programName(first)} (pid ${first.info.pid})`, 'program', person)
-  if (isColleague(person) && byId.length === 0 && mayAsk({})) await confirmIfWatched('Send it the signal?')
   return first
 }
 

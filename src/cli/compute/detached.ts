@@ -1,6 +1,4 @@
 /** `cardumen move` and `cardumen freeze`, and what `exec` does for a detached program. */
-import process from 'node:process'
-import { setTimeout as delay } from 'node:timers/promises'
 import { usageError } from '../../admin/errors.ts'
 import type { ListedProgram } from '../../admin/running-programs.ts'
 import { counted } from '../../admin/units.ts'
@@ -11,16 +9,14 @@ import type { detachFromHere } from '../../node/detached/submission.ts'
 import { itemName } from '../../services/detached/interface.ts'
 import type { Detached } from '../../services/detached/inspect.ts'
 import { lastArgument } from '../../os/command-word.ts'
+import { personName } from '../../os/user-name.ts'
 import { isWorkPaused } from '../../services/members/work-pause.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
-import { note, print, styledError } from '../shell/terminal.ts'
+import { note, print } from '../shell/terminal.ts'
 import { systemFolderAdvice } from './other-folder.ts'
-import { noteOwner } from './program-owners.ts'
-
-const secondThoughtsMs = 10_000
 
 export const startAtOnceAdvice = 'To start a program at once, without a reservation, leave out --cores and --resource.'
 
@@ -100,7 +96,7 @@ export async function execDetached(
 ): Promise<number> {
   const client = await import('../../services/detached/client.ts')
   const submission = await import('../../node/detached/submission.ts')
-  const name = await submission.detachFromHere(system, file, options, warnOfNamesake)
+  const name = await submission.detachFromHere(system, file, options)
   print(name)
   if (isWorkPaused(system.internals.member)) {
     note(`All work is paused, so ${name} starts after "cardumen work resume".`)
@@ -127,15 +123,6 @@ export async function execDetached(
   if (started.program.origin.folder === undefined && !started.hasEnded && !hasToldOfFolder)
     note(`The working folder is local, so its files will not move with it. ${systemFolderAdvice}`)
   return exitCode.ok
-}
-
-/** It asks no question, since a script may reuse the name on purpose. */
-async function warnOfNamesake({ name, program, sweep }: Detached): Promise<void> {
-  const owner = `${sweep === undefined ? 'program' : 'sweep'} of ${program.submitter}`
-  note(styledError('yellow', oneLine(`Warning: ${name} is an ended ${owner}. Using its name deletes its logs.`)))
-  if (!process.stderr.isTTY) return
-  note(`To keep them, press Ctrl-C within ${secondThoughtsMs / 1_000} s, and choose another --name.`)
-  await delay(secondThoughtsMs)
 }
 
 /** Only the run of a running program is sure to have an owner during the pause. */
@@ -188,17 +175,23 @@ function reported(detached: Detached, isAsWanted: boolean): number {
   return exitCode.failed
 }
 
+/** @param name - as this person calls it. The result has its key. */
 export async function namedProgram(system: System, name: string): Promise<Detached> {
-  const { findDetached, unknownProgram } = await import('../../services/detached/inspect.ts')
-  const found = await findDetached(system, name)
+  const { unknownProgram } = await import('../../services/detached/inspect.ts')
+  const found = await ownProgram(system, name)
   if (found === undefined) throw unknownProgram(`No detached program is named "${name}".`)
   return found
+}
+
+/** Like `namedProgram`, for a name that may be that of something else. */
+export async function ownProgram(system: System, name: string): Promise<Detached | undefined> {
+  const { programNamed } = await import('../../services/detached/client.ts')
+  return await programNamed(system, name, personName())
 }
 
 async function liveProgram(system: System, name: string): Promise<Detached> {
   const { unknownProgram } = await import('../../services/detached/inspect.ts')
   const found = await namedProgram(system, name)
-  noteOwner(found)
   if (found.hasEnded) throw unknownProgram(stateText(found))
   if (found.program.heldFor !== undefined)
     throw usageError(`${name} is attached to a command, so it cannot start again.`, '"cardumen kill" ends it.')

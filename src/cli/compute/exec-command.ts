@@ -19,12 +19,11 @@ import type { System } from '../../services/system.ts'
 import { onInterruption } from '../shell/interruption.ts'
 import { envOption, forward, passOutputs, reportedCode, SignalRelay } from './attached-program.ts'
 import { callerVariables, storedProgramNamed } from './caller-variables.ts'
-import { execDetached } from './detached.ts'
+import { execDetached, ownProgram } from './detached.ts'
 import { warnOfIgnored } from './ignored.ts'
 import { warnOfInheritance } from './inheritance-warnings.ts'
 import { countMax, execAwayFrom, failuresOption, readLines, retriesMax, runMany } from './attached-sweep.ts'
 import { tellOfModuleFolder, tellOfOtherFolder } from './other-folder.ts'
-import { noteOwners } from './program-owners.ts'
 import { gangOf, needsOf, needsOptions } from './needs.ts'
 import { megabytes } from '../shell/amounts.ts'
 import {
@@ -167,10 +166,7 @@ export const execCommand = defineCommand({
     })
     if (options.detach) {
       const { name, stopTimeout: stopTimeoutMs = stopTimeoutMsDefault } = options
-      await noteOwners(
-        system,
-        after.map((each) => each.name),
-      )
+      for (const each of after) each.name = (await ownProgram(system, each.name))?.name ?? each.name
       const submission = {
         ...common,
         args,

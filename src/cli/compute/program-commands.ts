@@ -10,9 +10,9 @@ import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { type ListedProgram, programName, programsOf } from '../../admin/running-programs.ts'
 import type { Detached } from '../../services/detached/inspect.ts'
 import { chosenProcess } from './chosen-process.ts'
-import { detailsOf, isProcessOf, namedProgram, noteWorkPause, stateText } from './detached.ts'
-import { noteOwner } from './program-owners.ts'
+import { detailsOf, isProcessOf, namedProgram, ownProgram, noteWorkPause, stateText } from './detached.ts'
 import type { SignalName } from '../../platform/processes.ts'
+import { personName } from '../../os/user-name.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { joinRunning, unknownMember } from '../shell/joined.ts'
@@ -47,9 +47,11 @@ export const psCommand = defineCommand({
     const { listed, silent } = await programsOf(system)
     const { findStuckWaits, withStuckReason } = await import('../../node/detached/stuck-waits.ts')
     const stuck = await findStuckWaits(system)
-    const detached = (await detachedToShow(system, name, options.all === true)).map((each) =>
-      detachedFacts(withStuckReason(each, stuck), listed),
-    )
+    const { nameFor } = await import('../../services/detached/client.ts')
+    const detached = (await detachedToShow(system, name, options.all === true)).map((each) => ({
+      ...detachedFacts(withStuckReason(each, stuck), listed),
+      name: nameFor(each, personName()),
+    }))
     const shown = (name === undefined ? listed : [])
       .filter(({ info }) => options.all === true || info.state !== 'ended')
       .filter((program) => !detached.some((each) => isProcessOf(each, program)))
@@ -183,11 +185,10 @@ export const killCommand = defineCommand({
 
 async function signalProgram(system: System, wanted: string, name: SignalName): Promise<string> {
   const { untilDetached } = await import('../../services/detached/client.ts')
-  const { findDetached, listItems } = await import('../../services/detached/inspect.ts')
-  const detached = await findDetached(system, wanted)
+  const { listItems } = await import('../../services/detached/inspect.ts')
+  const detached = await ownProgram(system, wanted)
   if (detached === undefined || detached.hasEnded)
     return await signalProcess(system, await chosenProcess(system, wanted, detached), name)
-  noteOwner(detached)
   if (detached.program.gang?.isSliced === true && (name === 'SIGSTOP' || name === 'SIGCONT'))
     throw usageError(`The time slices of ${wanted} would undo ${name}.`, 'Use "cardumen freeze".')
   const signalAll = async (): Promise<string[]> => {
@@ -205,9 +206,9 @@ async function signalProgram(system: System, wanted: string, name: SignalName): 
     return sent.join('\n')
   }
   noteWorkPause(system, detached)
-  await system.runs.get(wanted).cancel()
+  await system.runs.get(detached.name).cancel()
   if (name === 'SIGKILL') await signalAll()
-  return stateText(await untilDetached(system, wanted, ({ hasEnded }) => hasEnded))
+  return stateText(await untilDetached(system, detached.name, ({ hasEnded }) => hasEnded))
 }
 
 async function signalProcess(system: System, program: ListedProgram, name: SignalName): Promise<string> {

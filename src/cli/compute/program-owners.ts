@@ -1,4 +1,4 @@
-/** Whose a program is, for the commands that stop, retry or await one. Names are shared by all people of a system. */
+/** Whose a program is, for the commands that reach it by its key or its process id. */
 import { someOf } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { personName } from '../../os/user-name.ts'
@@ -13,7 +13,7 @@ export function isColleague(person: string | undefined): person is string {
   return person !== undefined && person !== '' && person !== personName()
 }
 
-export function noteOwner({ name, program, sweep }: Detached): void {
+function noteOwner({ name, program, sweep }: Detached): void {
   noteColleague(name, sweep === undefined ? 'program' : 'sweep', personOf(program))
 }
 

@@ -1,11 +1,13 @@
 /** `cardumen logs`: what a run, a kept service, or all kept services have printed. */
+import { nameOfRun } from '../../admin/problems/program-problems.ts'
 import { usageError } from '../../admin/errors.ts'
 import { checkedPath, isPath, lastName } from '../../admin/path-text.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
-import type { Runs } from '../../services/durable/run-types.ts'
+import type { System } from '../../services/system.ts'
 import { printServiceLog, printServiceLogs, serviceLogInputs } from '../compute/print-service-log.ts'
+import { ownProgram } from '../compute/detached.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { note } from '../shell/terminal.ts'
@@ -38,7 +40,7 @@ export const logsCommand = defineCommand({
     const paths = (await services.list()).map(({ path }) => path).toSorted()
     if (name === undefined) {
       const tail = options.tail ?? (options.since === undefined ? linesOfEachService : Infinity)
-      if (options.json !== true) await noteFailedRuns(runs)
+      if (options.json !== true) await noteFailedRuns(system)
       if (paths.length > 0) return await printServiceLogs(services, paths, { ...options, tail })
       return note('There are no kept services. For a run, give its key: "cardumen work runs" lists them.')
     }
@@ -48,7 +50,7 @@ export const logsCommand = defineCommand({
       return await printServiceLog(services, checkedPath(name), options)
     }
     try {
-      const run = runs.get(name)
+      const run = runs.get((await ownProgram(system, name))?.name ?? name)
       if (options.copy === undefined) return await printLog(system, run, options)
       await run.describe({ stepsLimit: 1 })
       throw usageError(oneLine(`--copy needs a service, but ${name} is a run.`))
@@ -58,11 +60,11 @@ export const logsCommand = defineCommand({
   },
 })
 
-async function noteFailedRuns(runs: Runs): Promise<void> {
+async function noteFailedRuns(system: System): Promise<void> {
   let count = 0
-  for await (const { key } of runs.list({ state: 'failed' })) {
+  for await (const { key } of system.runs.list({ state: 'failed' })) {
     if (++count > failedRunsNamedMax) return note('More runs have failed: cardumen work runs --state failed')
-    note(oneLine(`A run has failed: cardumen logs ${lastArgument(key)}`))
+    note(oneLine(`A run has failed: cardumen logs ${lastArgument(await nameOfRun(system, key))}`))
   }
 }
 

@@ -2,7 +2,6 @@
 import { hostname } from 'node:os'
 import { personName } from '../../os/user-name.ts'
 import { detach, type DetachOptions } from '../../services/detached/client.ts'
-import type { Detached } from '../../services/detached/inspect.ts'
 import type { System } from '../../services/system.ts'
 import { resolvedGang } from './mpi/mpi-request.ts'
 import { prepareOutput } from './output-pattern.ts'
@@ -12,14 +11,13 @@ export async function detachFromHere(
   system: System,
   file: string,
   given: Omit<DetachOptions, 'submitter'>,
-  warn: (other: Detached) => Promise<void>,
 ): Promise<string> {
   const gang = given.gang && (await resolvedGang(system, given.gang, given))
   return await detach(
     system,
     file,
     { ...given, gang, submitter: submitterOf(system) },
-    { warn, prepare: (program) => prepareOutput(system, program, given.items !== undefined) },
+    { prepare: (program) => prepareOutput(system, program, given.items !== undefined) },
   )
 }
 

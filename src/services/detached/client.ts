@@ -29,9 +29,11 @@ import {
 import { countOf, itemName, type Items } from './items.ts'
 import { executableObstacle } from './later-executable.ts'
 import { describe, type Detached, findDetached, inputOf, latestInputOf, nameInUse } from './inspect.ts'
+import { keyForName } from './program-names.ts'
 import { newTally, type Tally, tallyForRetry } from './tally.ts'
 import { programs } from './detached-run.ts'
 
+export { nameFor, programNamed } from './program-names.ts'
 export { programOfRank } from './ranks.ts'
 export { currentCapabilities, ReplacedRootError } from './reissued.ts'
 export { definePrograms, programs } from './detached-run.ts'
@@ -64,12 +66,9 @@ export interface DetachOptions extends ExecOptions {
   readonly after?: readonly WantedDependency[]
 }
 
-/** Both are awaited before the run is stored. */
 interface DetachHooks {
-  /** The program has passed all checks. */
+  /** The program has passed all checks. This is awaited before its run is stored. */
   readonly prepare?: (program: Program) => Promise<void>
-  /** An ended program of another person is about to lose this name, and its logs. */
-  readonly warn?: (other: Detached) => Promise<void>
 }
 
 /** What `resubmit` can change. A limit that is left out stays as it was. */
@@ -85,7 +84,7 @@ export async function detach(
   system: System,
   file: string,
   given: DetachOptions,
-  { prepare, warn }: DetachHooks = {},
+  { prepare }: DetachHooks = {},
 ): Promise<string> {
   const { items, atOnce, failuresMax, after: wanted = [], ...single } = given
   const { name, stopTimeoutMs, on, timeoutMs, retries, needs, gang, output, submitter, ...rest } = single
@@ -116,9 +115,7 @@ export async function detach(
   await awaitSupervisors(system)
   const checked = await checkSubmission(system, program, { on, after })
   await prepare?.(program)
-  const key = name ?? drawName(system, file)
-  const namesake = name === undefined ? undefined : await findDetached(system, key)
-  if (namesake?.hasEnded && ![personOf(program), ''].includes(personOf(namesake.program))) await warn?.(namesake)
+  const key = name === undefined ? drawName(system, file) : await keyForName(system, name, personOf(program))
   const other = await describe(system, key)
   if (other !== undefined && other.module !== workModuleOf(workName)) throw nameInUse(key)
   if (other?.functionName === 'sweep' && other.endedAtMs !== undefined) {
