@@ -116,6 +116,9 @@ export function processesOf(
       const pooler = isPostgres && isConfinedProgram && (await poolerVariablesFor(engine as PostgresEngine))
       if (isConfinedProgram) nodeArguments.push(...(login?.files ?? []).map((path) => `--allow-fs-read=${path}`))
       const env = { ...login?.variables, ...spec.env, ...(!hasChosenSystem && joinVariables), ...pooler }
+      // A kept service cannot reserve a card, and uses those of its own settings.
+      if (!isKeptService)
+        Object.assign(env, (await import('../detached/pool/host-capacity.ts')).hiddenCardsFor(stateFolder, env))
       const joining = { ...spec, nodeArguments, env, isKilledAtOnce: isKeptService }
       if (!isConfinedProgram) return await childProcesses.start(joining, events)
       return await startWithSyncRelay(new ContentFolder(stateFolder, engine.systemId).path, joining, events)

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, it } from 'node:test'
 import type { Program } from '../../../services/detached/interface.ts'
-import { capacityOf, declareCapacity } from './host-capacity.ts'
+import { capacityOf, declareCapacity, hiddenCardsFor } from './host-capacity.ts'
 import { withGpus } from './gpus.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'cardumen-gpus-'))
@@ -19,6 +19,13 @@ function cardOf(unit: number): string | undefined {
 function offeredCards(): (string | undefined)[] {
   return Array.from({ length: capacityOf(folder)['gpu'] ?? 0 }, (_, unit) => cardOf(unit))
 }
+
+it('a program without a reservation sees no card once its host has declared some', () => {
+  assert.deepEqual(hiddenCardsFor(folder, {}), {})
+  declareCapacity(folder, { gpu: 2 }, undefined)
+  assert.deepEqual(hiddenCardsFor(folder, { CUDA_VISIBLE_DEVICES: '0' }), { CUDA_VISIBLE_DEVICES: '' })
+  assert.deepEqual(hiddenCardsFor(folder, { CARDUMEN_RESOURCE_GPU: '0' }), {})
+})
 
 it('the units of a host are the cards of its variable, up to the declared number', () => {
   for (const [variable, cards] of [

@@ -2,6 +2,7 @@
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { attempt } from '../../../base/thrown.ts'
 import { recordOf, wholeNumber } from '../../../kernel/schemas.ts'
 import { containerMegabytes, usableThreads } from '../../../os/container.ts'
 import { LastGood } from '../../../os/last-good.ts'
@@ -29,6 +30,12 @@ export function capacityOf(stateFolder: string): Amounts {
     ...declared,
     ...(gpu !== undefined && { gpu: Math.min(gpu, gpusOf(stateFolder)?.length ?? gpu) }),
   }
+}
+
+/** On a host that hands out its cards, a program that has reserved none sees none, whatever variables it was sent. */
+export function hiddenCardsFor(stateFolder: string, env: Readonly<Record<string, string>>): Record<string, string> {
+  const handsOutCards = attempt(() => readDeclared(join(stateFolder, fileName)))?.['gpu'] !== undefined
+  return handsOutCards && !('CARDUMEN_RESOURCE_GPU' in env) ? { CUDA_VISIBLE_DEVICES: '' } : {}
 }
 
 /**
