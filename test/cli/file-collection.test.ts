@@ -30,6 +30,9 @@ describe('the commands of collection', () => {
       [['undelete', '/nothing'], 1, /No deleted version/],
       [['undelete', '--overwrite'], 2, /Give the path/],
       [['collect', '--set-grace', '0'], 2, /time of grace/],
+      [['collect', '--set-grace', '14'], 2, /with its unit/],
+      [['work', 'runs', '--purge', '--older-than', '14'], 2, /with its unit/],
+      [['work', 'runs', '--purge', '--until', '14'], 2, /such as 1h/],
     ] as const
     for (const [args, code, message] of mistakes) {
       const ended = await sandbox.run(args)

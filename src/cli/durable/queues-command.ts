@@ -2,13 +2,21 @@
 import { InvalidArgumentError } from 'commander'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
-import { counted, parseDuration } from '../../admin/units.ts'
+import { counted } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { EmptiedJob } from '../../services/durable/queues/client.ts'
 import type { EndedJob, FailedJob, Queue, QueueDescription } from '../../services/durable/run-types.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
-import { argument, chosenAction, defineCommand, option, repeated } from '../shell/command.ts'
+import {
+  argument,
+  chosenAction,
+  defineCommand,
+  milliseconds,
+  millisecondsWithUnit,
+  option,
+  repeated,
+} from '../shell/command.ts'
 import { countColumn, errorFacts, printByPath, printFacts, timeText, valueText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
@@ -42,17 +50,21 @@ export const queuesCommand = defineCommand({
   inputs: [
     argument('[path]', 'the path of one queue'),
     option('--pause', 'start no more jobs; running ones continue'),
-    option('--for <time>', 'with --pause: resume after this long, such as 30s or 2h', durationArgument),
+    option('--for <time>', 'with --pause: resume after this long, such as 30s or 2h', milliseconds),
     option('--resume', 'start jobs again'),
     option('--failed', 'list its failed jobs with their errors, oldest first'),
     option('--retry', 'retry its failed jobs, except those that were cancelled or forked'),
     includeOption,
-    option('--deadline <time>', 'with --retry: give each job a new deadline, this long from now', durationArgument),
+    option('--deadline <time>', 'with --retry: give each job a new deadline, this long from now', milliseconds),
     option('--cancel', 'cancel all of its jobs that have not ended'),
     option('--empty', 'cancel only the jobs that are not running and have no steps yet'),
     option('--remove <key>', 'delete a job that is queued or has finished; may be repeated', repeated),
     option('--clean <state>', 'delete its jobs that are done, failed or cancelled', cleanedState),
-    option('--older-than <time>', 'with --clean: only those that ended this long ago, such as 1d', durationArgument),
+    option(
+      '--older-than <time>',
+      'with --clean: only those that ended this long ago, such as 1d',
+      millisecondsWithUnit,
+    ),
     option('--count-done', 'also count its done jobs, which takes longer'),
     option('--follow', 'print each job that ends from now on'),
     option('--dry-run', 'with --retry, --cancel, --empty or --clean: only say how many jobs that may change'),
@@ -129,12 +141,6 @@ export const queuesCommand = defineCommand({
     }
   },
 })
-
-function durationArgument(text: string): number {
-  const ms = parseDuration(text)
-  if (ms === undefined) throw new InvalidArgumentError('Give a duration such as 30s, 10m or 2h.')
-  return ms
-}
 
 function cleanedState(text: string): (typeof cleaned)[number] {
   const state = cleaned.find((each) => each === text)

@@ -1,4 +1,5 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries, cancels or purges them. */
+import { attempt } from '../../base/thrown.ts'
 import { InvalidArgumentError } from 'commander'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -17,7 +18,15 @@ import {
   type UnchangedRun,
 } from '../../services/durable/run-types.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
-import { argument, defineCommand, option, type OptionsOf, timeOption, wholeNumber } from '../shell/command.ts'
+import {
+  argument,
+  defineCommand,
+  millisecondsWithUnit,
+  option,
+  type OptionsOf,
+  timeOption,
+  wholeNumber,
+} from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { errorFacts, printFacts, timeText, valueText } from '../shell/printed-facts.ts'
 import { passwordOption } from '../hosts/host-options.ts'
@@ -27,7 +36,7 @@ import { plain } from '../../node/local/plain-value.ts'
 import { changesAtOnce, exclusionsFor } from '../../admin/run-changes.ts'
 import { tableOf } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
-import { counted, parseDuration, someOf } from '../../admin/units.ts'
+import { counted, someOf } from '../../admin/units.ts'
 import { change, changeSome, includeOption, noteLeftOut, printChange } from './printed-run-changes.ts'
 import { printEvents, printLog } from './print-run-output.ts'
 import { attemptText, awaitedText, runColumns, runColumnsFor, stepColumns, valueTexts } from './run-tables.ts'
@@ -111,7 +120,7 @@ const inputs = [
     'stuck',
     'limit',
   ]),
-  timeOption('--older-than <time>', 'with --purge: only runs that ended at least this long ago'),
+  option('--older-than <time>', 'with --purge: only runs that ended at least this long ago', millisecondsWithUnit),
   option('--keep-children', 'with --purge: spare the children that the key or the filters do not select'),
   option('--waive-undos', 'with --purge: also remove failed runs and those that owe undos, which then never run'),
   option('--dry-run', 'list the runs that a change would apply to, and change nothing').conflicts('fork'),
@@ -209,7 +218,9 @@ async function readWhileFull(options: Options, key: string | undefined): Promise
 }
 
 function instantOf(text: string): number {
-  const atMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Date.now() - (parseDuration(text) ?? Number.NaN)
+  const atMs = /^\d{4}-\d\d-\d\d/.test(text)
+    ? Date.parse(text)
+    : Date.now() - (attempt(() => millisecondsWithUnit(text)) ?? Number.NaN)
   if (Number.isNaN(atMs)) throw new InvalidArgumentError('Give an age such as 1h, or a date such as 2026-05-01T09:00Z.')
   return atMs
 }

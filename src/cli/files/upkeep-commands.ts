@@ -3,7 +3,7 @@ import { InvalidArgumentError } from 'commander'
 import { patternHelp } from '../../admin/path-text.ts'
 import { parseSize } from '../../admin/units.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
-import { argument, defineCommand, jsonOption, option, timeOption, wholeNumber } from '../shell/command.ts'
+import { argument, defineCommand, jsonOption, millisecondsWithUnit, option, wholeNumber } from '../shell/command.ts'
 
 const otherCollectActions = ['dryRun', 'setGrace', 'asOriginal', 'asCopy', 'flatten']
 
@@ -14,7 +14,11 @@ export const collectCommand = defineCommand({
     'Runs a pass of collection now; daemons run one every hour. A file that nothing in the system names is condemned, and a later pass deletes it after the time of grace.',
   inputs: [
     option('--dry-run', 'list what the pass would do, and change no file'),
-    timeOption('--set-grace <time>', 'set the time of grace (at first 7d), and run no pass').conflicts('dryRun'),
+    option(
+      '--set-grace <time>',
+      'set the time of grace (at first 7d), and run no pass',
+      millisecondsWithUnit,
+    ).conflicts('dryRun'),
     option('--set-history <size>', 'bound the history of --folder, such as 10GB or "unlimited"', sizeBytes).conflicts(
       otherCollectActions,
     ),

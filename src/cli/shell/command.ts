@@ -129,6 +129,14 @@ export function timeOption(flags: string, description: string, defaultMs?: numbe
   return defaultMs === undefined ? made : made.default(defaultMs, duration(defaultMs).replace(/ 0 \w+$/, ''))
 }
 
+/** For a time after which data is deleted. Someone who writes `14` may mean days. */
+export function millisecondsWithUnit(text: string): number {
+  const value = parseDuration(text)
+  if (value === undefined || (value > 0 && /\d\s*$/.test(text)))
+    throw new InvalidArgumentError('Give a time with its unit, such as 30s, 10m, 2h or 14d.')
+  return value
+}
+
 export function milliseconds(text: string): number {
   const value = parseDuration(text)
   if (value === undefined)
