@@ -73,6 +73,8 @@ import { workCommand } from './durable/work-command.ts'
 import { exitCode, exitCodeOf } from './shell/exit-code.ts'
 import { printError, printFailure } from './shell/print-failure.ts'
 import { useRememberedSystem } from '../node/local/remembered-system.ts'
+import { locationOf } from '../node/local/state-folder.ts'
+import { isSystemNamed, refuseOtherThanOfProject } from './shell/chosen-system.ts'
 import { noteWarning } from './shell/command-warning.ts'
 import { wrapped } from './shell/table.ts'
 import { columnsDefault, flushOutput, styled, styledError } from './shell/terminal.ts'
@@ -229,7 +231,7 @@ function commandLine(onEnd: (code: number) => void): Command {
       const given = { ...program.opts(), ...command.parent?.opts(), ...command.opts() }
       const options: StandardOptions = { ...given, command: program.args[0] ?? name, program }
       hideInProcess(new HiddenFields(given['reveal'] === true ? false : redactedNames(given)))
-      if (definition !== joinCommand) await useRememberedSystem(options, noteWarning)
+      if (definition !== joinCommand) await chooseSystem(options)
       const run = async (all: StandardOptions): Promise<number> =>
         (await definition.run(all as never, ...(command.processedArgs as never[]))) ?? exitCode.ok
       const checked = checkWhatItReaches(command, options).then(() => audited(command, options, run))
@@ -244,6 +246,25 @@ function commandLine(onEnd: (code: number) => void): Command {
     })
     .version(cardumenVersion, '-V, --version', 'print the version')
     .addHelpText('beforeAll', ({ command }) => refuseUnknown(program, command))
+}
+
+/** These act on no system, or on the one that their arguments name. */
+const withoutSystem: ReadonlySet<string> = new Set(
+  [
+    newCommand,
+    demoCommand,
+    completionCommand,
+    etcdConfigCommand,
+    initCommand,
+    ...(families['Simulator'] ?? []),
+    ...(families['Lab'] ?? []),
+  ].map(({ name }) => name),
+)
+
+async function chooseSystem(options: StandardOptions): Promise<void> {
+  const mayBeOther = !isSystemNamed(options) && !withoutSystem.has(options.command)
+  await useRememberedSystem(options, noteWarning)
+  if (mayBeOther) await refuseOtherThanOfProject(locationOf(options))
 }
 
 /** With an empty option, or in a mounted home, a command that destroys may reach more than the person has meant. */

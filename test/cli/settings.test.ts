@@ -53,7 +53,7 @@ it('in production, a system in SQLite is created only if it was chosen, and then
   assert.equal(warn.mock.callCount(), 0)
 })
 
-it('commands name their system, and the other one that .env names', async () => {
+it('a command is refused if .env names another system, unless its own is named', async () => {
   await using box = new Sandbox()
   writeFileSync(
     resolve(box.folder, '.env'),
@@ -66,23 +66,33 @@ it('commands name their system, and the other one that .env names', async () => 
     'collect',
     'work runs --purge',
     'work queues /q --clean done',
+    'mkdir /chapter',
   ]) {
-    const { stdout, stderr } = await box.run(line.split(' '))
-    assert.match(
-      stderr,
-      /^System: SQLite in .*\nwarning: .*names another system, postgres:\/\/app@127.0.0.1:5432\/shop\./,
-      line,
-    )
-    assert.equal(stdout, '')
+    const { code, stdout, stderr } = await box.run(line.split(' '))
+    assert.match(stderr, /\.env names the system postgres:\/\/app@127.0.0.1:5432\/shop, but .* SQLite in /, line)
+    assert.deepEqual([code, stdout], [2, ''])
   }
+  const named = { env: { CARDUMEN_ENGINE: 'sqlite' } }
+  assert.equal((await box.run(['mkdir', '/chapter'], named)).code, 0)
+  assert.match((await box.run(['collect'], named)).stderr, /^System: SQLite in /)
 })
 
-it('a .env that names the same system, or none, gets no warning', async () => {
+it('a command creates no system in a project of someone who has joined a pool', async () => {
+  await using box = new Sandbox()
+  const HOME = resolve(box.folder, 'ana')
+  mkdirSync(resolve(HOME, '.cardumen/main'), { recursive: true })
+  writeFileSync(rememberedPath(`${HOME}/.cardumen`), '{ "engine": "postgres://127.0.0.1:1/lab" }', { mode: 0o600 })
+  writeFileSync(resolve(box.folder, 'package.json'), '{}')
+  const { code, stderr } = await box.run(['mkdir', '/data'], { env: { HOME, CARDUMEN_HOME: undefined } })
+  assert.deepEqual([code, /You have joined a system/.test(stderr)], [2, true], stderr)
+})
+
+it('a .env that names the same system, or none, refuses nothing', async () => {
   await using box = new Sandbox()
   mkdirSync(resolve(box.folder, '.env'))
   for (const text of ['PORT=1', 'CARDUMEN_ENGINE=', 'CARDUMEN_ENGINE=sqlite', 'CARDUMEN_HOME=./home']) {
     writeFileSync(resolve(box.folder, '.env.local'), text)
-    assert.doesNotMatch((await box.run(['backup', 'a.db'])).stderr, /warning/, text)
+    assert.doesNotMatch((await box.run(['backup', 'a.db'])).stderr, /\.env/, text)
   }
 })
 

@@ -1,16 +1,18 @@
 /**
- * Tells the user which system a command acts on, before it acts.
+ * Makes sure that a command acts on the system that its project or its person has chosen, and says which that is.
  *
- * Applications often load `.env`, and commands never do. So a command can succeed on a file left from development while
- * the application uses PostgreSQL. The file is read here only to warn of that.
+ * Applications often load `.env`, and commands never do. So a command could succeed on a file left from development while
+ * the application uses PostgreSQL. It does not obey that file either, since a script could then purge production.
  */
-import { realpathSync, statSync } from 'node:fs'
+import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { isAbsolute, join, resolve } from 'node:path'
 import process from 'node:process'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import {
   engineAddressOf,
+  engineVariable,
   isEnrolled,
   projectFolder,
   stateFolderOf,
@@ -31,32 +33,42 @@ interface NamedSystem {
 /** In the order of priority that Next.js and Vite give them. */
 const envFileNames = ['.env.local', '.env']
 
-/** @param target - the address or the state folder to which the system moves. `.env` may name that one already. */
+/** @param target - the address or the state folder to which the system moves. */
 export async function announceSystem(
   location: SystemLocation & { readonly json?: boolean },
   target?: string,
 ): Promise<void> {
   const systems = [await systemAt(location)]
   if (target !== undefined) systems.push(isAbsolute(target) ? systemInFolder(target) : await systemOnServer(target))
-  const warning = await warningOfEnvFiles(systems)
   // A script may parse both streams together.
-  if (location.json === true && warning === undefined) return
-  note(`System: ${systems.map(({ label }) => label).join(', moving to ')}`)
-  if (warning !== undefined) note(`warning: ${warning}`)
+  if (location.json !== true) note(`System: ${systems.map(({ label }) => label).join(', moving to ')}`)
 }
 
-async function warningOfEnvFiles(systems: readonly NamedSystem[]): Promise<string | undefined> {
+/** Whether the command line or the environment names a system. That has priority over the project's files. */
+export function isSystemNamed(options: SystemLocation & { readonly from?: string }): boolean {
+  const { engine, from, home, system } = options
+  return (
+    (engine ?? from ?? home ?? system ?? process.env[engineVariable] ?? process.env['CARDUMEN_SYSTEM']) !== undefined
+  )
+}
+
+/** @throws CardumenError `option-invalid` if an environment file of the project names another system than this. */
+export async function refuseOtherThanOfProject(location: SystemLocation): Promise<void> {
   for (const path of envFiles()) {
-    try {
-      const named = await systemOfEnvFile(path)
-      if (named === undefined) continue
-      if (systems.some(({ identity }) => identity === named.identity)) return undefined
-      return `${path} names another system, ${named.label}. Commands do not load that file: export its variables to act on that system.`
-    } catch (error) {
-      return `${path} may name another system. ${messageOf(error)}`
+    const refuse = (fact: string): never => {
+      throw new CardumenError('option-invalid', `${path} ${fact}`, {
+        hint: `Commands do not load that file. Export its variables to act on its system, or set ${engineVariable} to the one that you mean: a URL, or "sqlite".`,
+      })
     }
+    const named = await systemOfEnvFile(path).catch((error: unknown) =>
+      refuse(`may name another system. ${messageOf(error)}`),
+    )
+    if (named === undefined) continue
+    const own = await systemAt(location)
+    if (own.identity !== named.identity)
+      refuse(`names the system ${named.label}, but this command would use ${own.label}.`)
+    return
   }
-  return undefined
 }
 
 async function systemAt(location: SystemLocation): Promise<NamedSystem> {
@@ -89,7 +101,9 @@ function envFiles(): string[] {
   const project = projectFolder(working)
   const folders = new Set([working, project, workspaceRootOf(project) ?? project])
   const paths = [...folders].flatMap((folder) => envFileNames.map((name) => join(folder, name)))
-  return paths.filter((path) => attempt(() => statSync(path).isFile()))
+  // A file in another encoding cannot be parsed, which must not matter unless it has one of our variables.
+  const concernsUs = (path: string): boolean => readFileSync(path, 'latin1').replaceAll('\0', '').includes('CARDUMEN_')
+  return paths.filter((path) => attempt(() => statSync(path).isFile() && concernsUs(path)))
 }
 
 /** Undefined if the file selects no system. */
@@ -100,7 +114,8 @@ async function systemOfEnvFile(path: string): Promise<NamedSystem | undefined> {
   const valueOf = (name: string): string | undefined =>
     variables[name]?.replaceAll(/\$\{?(\w+)\}?/g, expand) || undefined
   const engine = valueOf('CARDUMEN_ENGINE')
-  const home = valueOf('CARDUMEN_HOME')
+  // As in the programs that load such a file, the environment has priority.
+  const home = 'CARDUMEN_HOME' in process.env ? undefined : valueOf('CARDUMEN_HOME')
   const system = valueOf('CARDUMEN_SYSTEM')
   if ((engine ?? home ?? system) === undefined) return undefined
   return await systemAt({ engine, ...(home && { home: resolve(path, '..', home) }), ...(system && { system }) })

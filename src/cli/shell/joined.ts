@@ -8,6 +8,7 @@ import { membersOf } from '../../admin/shown-members.ts'
 import { commandOf } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { refuseNewBesideJoined } from '../../node/local/remembered-system.ts'
 import { refuseMisspeltVariables } from '../../node/local/system-choice.ts'
 import {
   engineAddressOf,
@@ -102,6 +103,7 @@ async function joinIf(options: StandardOptions, isRunning: (system: System) => b
 }
 
 export async function joinAs(options: StandardOptions): Promise<System> {
+  if (options.command !== 'up') await refuseNewBesideJoined(locationOf(options))
   const { joinAsCommand } = await import('../../node/join.ts')
   return await afterJoining(
     await joinAsCommand(options.command, { ...locationOf(options), ...memberOptionsOf(options) }),

@@ -94,6 +94,21 @@ export async function refuseBesideRemembered(options: SystemLocation): Promise<v
   )
 }
 
+/** Someone who has joined a pool means that, even inside a project without a system. @throws CardumenError `option-invalid`. */
+export async function refuseNewBesideJoined(options: SystemLocation): Promise<void> {
+  if ((options.engine ?? options.system ?? process.env[engineVariable] ?? process.env['CARDUMEN_SYSTEM']) !== undefined)
+    return
+  const { own, shared } = candidatesOf(options)
+  if (shared === undefined || hasState(own) || (await readRemembered(dirname(shared))) === undefined) return
+  throw new CardumenError(
+    'option-invalid',
+    `You have joined a system in PostgreSQL, but this Node project does not use it, and has no system in ${own}.`,
+    {
+      hint: `For the joined system, set CARDUMEN_HOME=${dirname(shared)}, or repeat "cardumen join URL" with --global. For one of this project, run "cardumen up".`,
+    },
+  )
+}
+
 async function findRemembered(
   options: SystemLocation,
   warn?: Warn,
