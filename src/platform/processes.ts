@@ -6,19 +6,18 @@ export interface Processes {
   start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess>
   /** Left out where there are no executables, as in a simulation. */
   readonly findExecutable?: (query: ExecutableQuery) => Promise<ExecutableOffer>
+  /** Why a program cannot work in this folder, as part of a sentence. Left out in a simulation. */
+  readonly obstacleOfFolder?: (path: string) => Promise<string | undefined>
 }
 
 /** Carries a person from the process that submits a program to the one that starts it. */
 export interface People {
   /** Describes this process. */
   submitter(hasNamedFolder?: boolean): Submitter
+  currentFolder(): string | undefined
   /** Calls `start` with what this host gives to the program's person. */
   start(start: Processes['start'], spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess>
-  /** Whether the person's home takes the place of this working folder. */
-  worksInHome(folders: Pick<ProcessSpec, 'workingFolder' | 'callerFolder'>): Promise<boolean>
-  /** Whether each person has a home on this host. */
-  hasHomes(): Promise<boolean>
-  review(wanted: Inheritance & Pick<ProcessSpec, 'workingFolder' | 'callerFolder'>): Promise<HostReview>
+  review(wanted: Inheritance): Promise<HostReview>
 }
 
 /** What a local child would inherit. It is stored with a detached program. */
@@ -52,10 +51,6 @@ export interface HostReview {
   /** The folder of `--multi-user`, and its path in the system if it is shared. */
   readonly homes?: string | undefined
   readonly sharedPath?: string | undefined
-  /** Whether the person's home would replace the working folder that was asked about. */
-  readonly worksInHome?: boolean | undefined
-  /** The folder that would replace it otherwise, unless both are the same place of a Node project. */
-  readonly otherFolder?: string | undefined
   /** What the program would not inherit, where that can harm. Each continues "The program …". */
   readonly differences: readonly string[]
 }
@@ -183,8 +178,8 @@ export interface ProcessSpec {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
   readonly workingFolder?: string | undefined
-  /** The working folder that the caller has named, before it was looked up in this host's project. */
-  readonly callerFolder?: string | undefined
+  /** Whether it was submitted from its person's home on another host. It then works in its home, not in `workingFolder`. */
+  readonly isInHome?: boolean | undefined
   /** A run server turns this into a `workingFolder`, and perhaps a `namespace`. */
   readonly systemFolder?: SystemFolder | undefined
   /** Whether the program is stored in the system, and another host has asked for it. */

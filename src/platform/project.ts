@@ -14,10 +14,13 @@ export type ProjectKind = (typeof projectKinds)[number]
 
 export interface Project {
   readonly folder: string
-  readonly kind: ProjectKind
+  /** Whether `folder` is the home of this process's user. */
+  readonly isHome: boolean
   /** The name of this host. Undefined if the system runs on one machine. */
   readonly host: string | undefined
   readonly packages: Packages
+  /** The name of the Node project in a folder: that in its package.json, or else the folder's. Undefined if there is none. */
+  nameAt(folder: string): string | undefined
   /** A path or URL as a URL relative to the project. Undefined if it lies outside. */
   locationOf(pathOrUrl: string): string | undefined
   pathOf(location: string): string

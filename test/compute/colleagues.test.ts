@@ -190,17 +190,3 @@ it('the files of --output follow a umask that is passed on', slow, async () => {
   assert.equal((await sandbox.run(['exec', '-d', '-e', 'CARDUMEN_UMASK=9', 'true'])).code, 2)
   await sandbox.run(['down'])
 })
-
-it("a host tells whether another host's folder stands for the person's home", slow, async () => {
-  await using sandbox = new Sandbox()
-  const env = { CARDUMEN_ACCOUNT_HOME: sandbox.folder }
-  await sandbox.run(['up', '-m', '1', '--multi-user', `${sandbox.folder}/people`], { env })
-  await using system = await join({ home: sandbox.home })
-  for (const place of ['./', './study']) {
-    const [review] = await reviewsOf(system, {
-      folder: { host: 'laptop', path: '/home/ana', place, projectKind: 'home' },
-    })
-    assert.equal(review?.worksInHome, place === './')
-  }
-  await sandbox.run(['down'])
-})

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
-import { furtherVariant } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 
@@ -78,44 +77,15 @@ describe('a pool with --multi-user, and people on other hosts', needsPostgres, (
     assert.ok(existsSync(`${top}/data/made`))
   })
 
-  it('a subfolder that a host lacks is the one where it was started, outside a home', furtherVariant, async () => {
-    mkdirSync(`${top}/served/inputs`, { recursive: true })
-    const url = postgres.newSystem()
-    await as('lab', `join ${url} --name b --members 1 --multi-user TOP/people`, 'served')
-    try {
-      await as('eva', `join ${url} --name eva --no-start`)
-      assert.equal((await as('eva', 'exec --folder inputs realpath .', 'data')).stdout, '/served/inputs')
-      assert.equal((await as('eva', 'exec --folder . realpath .', 'data')).stdout, '/data')
-    } finally {
-      await as('lab', 'down')
-    }
-  })
-
-  it('without --folder, another folder is told where it can matter, and a terminal is asked', async () => {
-    for (const folder of ['data', 'people/ana']) mkdirSync(`${top}/${folder}/results`, { recursive: true })
-    assert.match(
-      (await as('ana', 'exec ls', 'data')).stderr,
-      /On "a", it works in your home there instead of this folder/,
-    )
-    assert.match((await as('ana', 'exec ls', 'package/below')).stderr, /it works in \/pool\/below instead/)
-    assert.equal((await as('ana', 'exec hostname', 'data')).stderr, '')
-    assert.equal((await as('ana', 'exec ls')).stderr, '')
-    assert.match(await onTerminal('ana', 'exec rm -r results', 'n', 'data'), /\[y\/N\].*Nothing was changed/s)
-    assert.ok(existsSync(`${top}/people/ana/results`))
-  })
-
-  it('a script on a terminal that no one watches continues after the question', furtherVariant, async () => {
-    mkdirSync(`${top}/data/results`, { recursive: true })
-    const script = `export -f cardumen; mkfifo silent
-      SHELL=/bin/bash script -qec 'cardumen exec basename results' /dev/null <> silent`
-    assert.match((await box.shell(script, optionsOf('ana', 'data'))).stdout, /\[y\/N\] \s+results\s*$/)
-  })
-
-  it('a module that will work in another folder says so', async () => {
+  it("without --folder, a program works in its submitter's folder, and only a home stands for another", async () => {
     writeFileSync(`${top}/where.mjs`, 'console.log(process.cwd())')
-    const { stdout, stderr } = await as('ana', 'run TOP/where.mjs', 'data')
-    assert.equal(stdout, '/pool')
-    assert.match(stderr, /On "a", it works in the host's own folder .* instead of this folder/)
+    for (const [current, expected] of Object.entries({
+      data: '/data',
+      'package/below': '/package/below',
+      ana: '/people/ana',
+    }))
+      for (const line of ['exec realpath .', 'run TOP/where.mjs'])
+        assert.deepEqual(await as('ana', line, current), { code: 0, stdout: expected, stderr: '' })
   })
 
   it('a script is checked in the home in which the program will find it', async () => {

@@ -148,6 +148,7 @@ describe('a module on other hosts', () => {
   })
 
   it('runs as a program in the same folder of the project', slow, async () => {
+    for (const host of hosts) writeFileSync(join(projectOf(host).folder, 'package.json'), '{ "name": "shop" }')
     write(hosts, 'folder.mjs', 'process.stdout.write(process.cwd())')
     const program = await client.runProgram(pathOf('a', 'folder.mjs'), { on: 'b', workingFolder: pathOf('a', 'lib') })
     assert.equal(await program.stdout.text(), realpathSync(pathOf('b', 'lib')))

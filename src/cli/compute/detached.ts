@@ -16,7 +16,6 @@ import { argument, defineCommand, option } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { note, print } from '../shell/terminal.ts'
-import { systemFolderAdvice } from './other-folder.ts'
 
 export const startAtOnceAdvice = 'To start a program at once, without a reservation, leave out --cores and --resource.'
 
@@ -84,15 +83,11 @@ export const freezeCommand = defineCommand({
   },
 })
 
-/**
- * Only the name goes to standard output, for scripts.
- * @param hasToldOfFolder - whether the submitter has been told where the program works.
- */
+/** Only the name goes to standard output, for scripts. */
 export async function execDetached(
   system: System,
   file: string,
   options: Parameters<typeof detachFromHere>[2],
-  hasToldOfFolder: boolean,
 ): Promise<number> {
   const client = await import('../../services/detached/client.ts')
   const submission = await import('../../node/detached/submission.ts')
@@ -120,8 +115,9 @@ export async function execDetached(
     note(`For the output of an item: cardumen logs ${lastArgument(itemName(name, 1))}`)
   }
   if (started.queueGroup !== undefined && options.gang === undefined) note(startAtOnceAdvice)
-  if (started.program.origin.folder === undefined && !started.hasEnded && !hasToldOfFolder)
-    note(`The working folder is local, so its files will not move with it. ${systemFolderAdvice}`)
+  const { folder, places } = started.program.origin
+  if (folder === undefined && places?.isHome !== true && !started.hasEnded)
+    note('The working folder is local, so its files will not move with it. --in gives it a folder of the system.')
   return exitCode.ok
 }
 

@@ -14,7 +14,6 @@ import { systemFolderOf } from '../../node/local/mount-table.ts'
 import { locationAt } from '../../node/local/state-folder.ts'
 import { executablePriorities, type ExitStatus, type TerminalSize } from '../../platform/processes.ts'
 import type { ExecOptions, RemoteProgram } from '../../services/compute/client.ts'
-import type { FolderLocation } from '../../services/compute/programs/exec.ts'
 import type { System } from '../../services/system.ts'
 import { onInterruption } from '../shell/interruption.ts'
 import { envOption, forward, passOutputs, reportedCode, SignalRelay } from './attached-program.ts'
@@ -23,7 +22,6 @@ import { execDetached, ownProgram } from './detached.ts'
 import { warnOfIgnored } from './ignored.ts'
 import { warnOfInheritance } from './inheritance-warnings.ts'
 import { countMax, execAwayFrom, failuresOption, readLines, retriesMax, runMany } from './attached-sweep.ts'
-import { tellOfModuleFolder, tellOfOtherFolder } from './other-folder.ts'
 import { gangOf, needsOf, needsOptions } from './needs.ts'
 import { megabytes } from '../shell/amounts.ts'
 import {
@@ -154,16 +152,8 @@ export const execCommand = defineCommand({
     }
     warnOfOtherProgram(file, common)
     await using system = await joinHere(options, options.folder)
-    const folder = await movableFolderOf(system, common)
-    const reviews = await warnOfInheritance(system, args, common, folder)
+    const reviews = await warnOfInheritance(system, args, common)
     await warnOfIgnored(system, { ...common, file, args, items, gang, reviews }, options)
-    const isInHome = folder?.projectKind === 'home' && folder.place === './'
-    const hasToldOfFolder = await tellOfOtherFolder(reviews, {
-      file,
-      args,
-      isInHome,
-      isDetached: options.detach === true,
-    })
     if (options.detach) {
       const { name, stopTimeout: stopTimeoutMs = stopTimeoutMsDefault } = options
       for (const each of after) each.name = (await ownProgram(system, each.name))?.name ?? each.name
@@ -181,7 +171,7 @@ export const execCommand = defineCommand({
         after,
         output: options.output,
       }
-      return await execDetached(system, file, submission, hasToldOfFolder)
+      return await execDetached(system, file, submission)
     }
     using relay = new SignalRelay()
     if (items === undefined) {
@@ -198,13 +188,6 @@ export const execCommand = defineCommand({
     )
   },
 })
-
-/** The local working folder, if a host may put another in its place although the submitter has not asked for that. */
-async function movableFolderOf(system: System, options: ExecOptions): Promise<FolderLocation | undefined> {
-  const { workingFolder: path, isFolderImplied, systemFolder } = options
-  if (path === undefined || (systemFolder ?? systemFolderOf(path)) !== undefined) return undefined
-  return (await system.internals.executables()).locationOfFolder(path, isFolderImplied !== true)
-}
 
 /** A host finds a stored program by its name only with the caller's PATH, and in a folder of the system. */
 function warnOfOtherProgram(file: string, { env, systemFolder, workingFolder = '.' }: ExecOptions): void {
@@ -267,12 +250,7 @@ export const runCommand = defineCommand({
   ],
   async run(options, file: string, args: readonly string[]) {
     await using system = await joinHere(options)
-    const folder = await movableFolderOf(system, {
-      workingFolder: process.cwd(),
-      isFolderImplied: true,
-      systemFolder: options.in,
-    })
-    await tellOfModuleFolder(await warnOfInheritance(system, args, options, folder), args)
+    await warnOfInheritance(system, args, options)
     const program = await system.run(options.in === undefined ? moduleUrl(file) : file, {
       args,
       env: options.env,

@@ -3,22 +3,19 @@ import { someOf } from '../../admin/units.ts'
 import { visible } from '../../base/safe-text.ts'
 import { ownAffinity, ownSubmitter, statedUmask } from '../../os/inherited-state.ts'
 import type { ExecOptions } from '../../services/compute/client.ts'
-import type { FolderLocation } from '../../services/compute/programs/exec.ts'
 import type { System } from '../../services/system.ts'
 import { reviewsOf } from '../shell/host-reviews.ts'
 import { note } from '../shell/terminal.ts'
 
-/** @returns the answers of the hosts, which also tell what becomes of `folder`. */
+/** @returns the answers of the hosts. */
 export async function warnOfInheritance(
   system: System,
   args: readonly string[],
   { on, env = {}, priority }: Pick<ExecOptions, 'on' | 'env' | 'priority'>,
-  folder?: FolderLocation,
 ): ReturnType<typeof reviewsOf> {
   warnOfDescriptors(args)
   const { umask, limits, niceness, locale = {} } = ownSubmitter()
   const wanted = {
-    folder,
     umask,
     isUmaskSent: statedUmask(env) !== undefined,
     limits,

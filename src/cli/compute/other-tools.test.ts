@@ -4,7 +4,6 @@ import { it } from 'node:test'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { parseDuration } from '../../admin/units.ts'
 import { directiveWarnings, timeoutFor, variableWarnings } from './other-tools.ts'
-import { mayUseFolder } from './other-folder.ts'
 import { scriptTextWarnings } from './script-text.ts'
 
 it("the advice for each form of Slurm's --time gives the same time", async () => {
@@ -74,19 +73,4 @@ it('a text gets a warning only where its reader would stumble', () => {
     ['solver', '\x7FELF\0\r\n', 'kernel', /^$/],
   ] as const)
     assert.match(scriptTextWarnings(path, head, reader).join(), warning, JSON.stringify([path, head, reader]))
-})
-
-it('a command may use its folder, unless it clearly does not', () => {
-  for (const [[file, ...args], expected] of [
-    [['hostname'], false],
-    [['sh', '-c', 'echo ~; hostname'], false],
-    [['./hostname'], true],
-    [['make'], true],
-    [['rm', '-r', 'results'], true],
-    [['sh', '-c', 'echo > results'], true],
-    [['sh', '-c', 'true && rm results'], true],
-    [['sh', '-c', 'echo $(rm results)'], true],
-    [['sh', 'job.sh'], true],
-  ] as const)
-    assert.equal(mayUseFolder(file, args), expected, [file, ...args].join(' '))
 })

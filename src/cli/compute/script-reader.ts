@@ -15,8 +15,12 @@ export async function scriptReader(
   options: ExecOptions,
   reviews: readonly HostReview[],
 ): Promise<ScriptReader> {
-  const { homes, sharedPath, worksInHome } =
-    reviews.find((review) => review.worksInHome === true) ?? reviews.find((review) => review.homes !== undefined) ?? {}
+  const { homes, sharedPath } = reviews.find((review) => review.homes !== undefined) ?? {}
+  const { origin } = await (await system.internals.executables()).portable('/bin/sh', {
+    ...options,
+    capabilities: system.environment,
+  })
+  const worksInHome = origin.places?.isHome
   if (homes === undefined) return (path) => headOf(system, path.replace(/^~(?=\/)/, homedir), options)
   const { folderNameOf } = await import('../../node/working-folders/start-for-person.ts')
   const home = posix.join(homes, folderNameOf(personName()))

@@ -7,17 +7,11 @@ import { shellWord } from '../../os/command-word.ts'
 import { personName } from '../../os/user-name.ts'
 import { detachedWork, type HostReview, type Inheritance } from '../../platform/processes.ts'
 import { Run, runName } from '../../services/compute/interface.ts'
-import type { FolderLocation } from '../../services/compute/programs/exec.ts'
 import type { System } from '../../services/system.ts'
 import { isDaemon } from '../../kernel/member-role.ts'
 
 const answerMsMax = 2_000
 const programsReadMax = 50
-
-interface Question extends Inheritance {
-  /** A local working folder, to learn whether another would replace it. */
-  readonly folder?: FolderLocation | undefined
-}
 
 /**
  * Asks one member of each host. A host that does not answer is left out.
@@ -25,7 +19,7 @@ interface Question extends Inheritance {
  */
 export async function reviewsOf(
   system: System,
-  wanted: Question,
+  wanted: Inheritance,
   on?: string,
 ): Promise<(HostReview & { readonly host: string })[]> {
   const { member } = system.internals

@@ -136,7 +136,7 @@ function hasManifest(folder: string): boolean {
   return isThere(join(folder, 'package.json'))
 }
 
-function nameIn(folder: string): string | undefined {
+export function nameIn(folder: string): string | undefined {
   const { name } = manifestOf(join(folder, 'package.json'))
   return typeof name === 'string' && /^(?:@[^/]+\/)?[^/]+$/.test(name) ? name : undefined
 }

@@ -6,12 +6,12 @@ import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'nod
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { attempt } from '../../base/thrown.ts'
-import type { ModuleVersion, Packages, Project, ProjectKind } from '../../platform/project.ts'
+import type { ModuleVersion, Packages, Project } from '../../platform/project.ts'
 import { digestOf, FileDigests, packageFolder, realPathOf } from '../../os/workers/file-digests.ts'
 import { importedFiles, pathOfModule } from '../../os/workers/imported-files.ts'
 import { loadedFiles } from '../../os/workers/loaded-files.ts'
 import { isProject } from '../local/state-folder.ts'
-import { ProjectPackages } from './packages.ts'
+import { nameIn, ProjectPackages } from './packages.ts'
 
 const versionsKeptMax = 256
 
@@ -36,9 +36,13 @@ export class ProjectFiles implements Project {
     this.packages = new ProjectPackages(this, mainScript)
   }
 
-  get kind(): ProjectKind {
-    if (isProject(this.folder)) return 'package'
-    return realPathOf(this.folder) === attempt(() => realPathOf(homedir())) ? 'home' : 'folder'
+  get isHome(): boolean {
+    return realPathOf(this.folder) === attempt(() => realPathOf(homedir()))
+  }
+
+  nameAt(folder: string): string | undefined {
+    // Confined code may not look outside its own folders.
+    return attempt(() => (isProject(folder) ? (nameIn(folder) ?? basename(folder)) : undefined))
   }
 
   locationOf(pathOrUrl: string): string | undefined {

@@ -48,11 +48,9 @@ export function hostEnvironment(
         ...ownSubmitter(),
         ...(hasNamedFolder === true && { folder: currentFolder() }),
       }),
-      hasHomes: async () => (await import('../working-folders/start-for-person.ts')).hasHomes(stateFolder),
+      currentFolder,
       start: async (...call) =>
         (await import('../working-folders/start-for-person.ts')).startForPerson(stateFolder, ...call),
-      worksInHome: async (folders) =>
-        (await import('../working-folders/start-for-person.ts')).worksInHome(stateFolder, folders),
       review: async (wanted) => (await import('../working-folders/start-for-person.ts')).reviewOf(stateFolder, wanted),
     },
     async openWorkingFolders(member, filesAt) {

@@ -41,6 +41,7 @@ const hasSessions = process.platform !== 'win32'
 export const childProcesses: Processes = {
   start: (spec, events) => outsideRequests(() => start(spec, events)),
   findExecutable: async (query) => (await import('./find-executable.ts')).findExecutable(query),
+  obstacleOfFolder: async (path) => (await import('./find-executable.ts')).obstacleOfFolder(path),
 }
 
 /** Whether the program runs under Node's permission model, as code from another host does. */

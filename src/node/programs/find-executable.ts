@@ -22,13 +22,25 @@ export async function findExecutable(query: ExecutableQuery, reach?: Reach): Pro
   return { ...(await search(query, reach)), arch: process.arch, cores: availableParallelism(), load: loadavg()[0] ?? 0 }
 }
 
+/** @param reached - the path by which this process reaches the folder. */
+export async function obstacleOfFolder(path: string, reached = path): Promise<string | undefined> {
+  try {
+    if (!(await stat(reached)).isDirectory()) return `the working folder ${path} does not exist`
+    await access(reached, constants.X_OK)
+    return undefined
+  } catch (error) {
+    const isClosed = (error as NodeJS.ErrnoException).code === 'EACCES'
+    return `the working folder ${path} ${isClosed ? "is closed to the host's account" : 'does not exist'}`
+  }
+}
+
 async function search(
   { file, workingFolder, searchPath = process.env['PATH'] ?? '' }: ExecutableQuery,
   reach: Reach = (path) => Promise.resolve(path),
 ): Promise<Pick<ExecutableOffer, 'url' | 'obstacle'>> {
   if (process.platform === 'win32') return { obstacle: 'executables are not supported on Windows' }
-  if ((await stat(await reach(workingFolder)).catch(() => undefined))?.isDirectory() !== true)
-    return { obstacle: `the working folder ${workingFolder} does not exist` }
+  const lack = await obstacleOfFolder(workingFolder, await reach(workingFolder))
+  if (lack !== undefined) return { obstacle: lack }
   const isPath = file.includes('/')
   let firstObstacle: string | undefined
   for (const folder of isPath ? ['.'] : searchPath.split(delimiter).filter((each) => each !== '')) {

@@ -5,7 +5,6 @@
  * All programs still run as the host's account, so this prevents accidents and protects nothing.
  */
 import { randomUUID } from 'node:crypto'
-import { existsSync, realpathSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import process from 'node:process'
@@ -41,8 +40,6 @@ const foldersInHome = {
   XDG_STATE_HOME: '.local/state',
 }
 
-type Folders = Pick<ProcessSpec, 'workingFolder' | 'callerFolder'>
-
 interface Home extends Pick<ProcessSpec, 'sharedHome'> {
   /** Undefined if the program cannot reach its person's home. */
   readonly folder: string | undefined
@@ -68,8 +65,13 @@ export async function startForPerson(
     ...given,
   })
   const homes = isConfined() ? undefined : homesOf(stateFolder)
-  if (homes === undefined)
-    return await start({ ...spec, env: own(spec.workingFolder), launcher: launcherOf({ umask }) }, events)
+  const { fileInHome, args } = spec
+  const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
+  if (homes === undefined) {
+    const workingFolder = spec.isInHome === true ? accountHome() : spec.workingFolder
+    const launcher = launcherOf({ umask })
+    return await start({ ...spec, ...command, env: own(workingFolder), launcher, workingFolder }, events)
+  }
 
   const launcher = launcherOf({ ...submitter, umask: umask ?? submitter.umask })
   const locale = await localeVariablesOf(submitter)
@@ -88,10 +90,8 @@ export async function startForPerson(
     () => scratch.remove(),
     events,
     (ownEvents) => {
-      const workingFolder = landsInAccountHome(spec) ? (home.folder ?? scratch.path) : spec.workingFolder
+      const workingFolder = spec.isInHome === true ? (home.folder ?? scratch.path) : spec.workingFolder
       const { sharedHome } = home
-      const { fileInHome, args } = spec
-      const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
       return start(
         { ...spec, ...command, env: { ...variables, ...own(workingFolder) }, launcher, workingFolder, sharedHome },
         ownEvents,
@@ -100,21 +100,12 @@ export async function startForPerson(
   )
 }
 
-export function hasHomes(stateFolder: string): boolean {
-  return !isConfined() && homesOf(stateFolder) !== undefined
-}
-
-export function worksInHome(stateFolder: string, folders: Folders): boolean {
-  return hasHomes(stateFolder) && landsInAccountHome(folders)
-}
-
-export async function reviewOf(stateFolder: string, wanted: Inheritance & Folders): Promise<HostReview> {
+export async function reviewOf(stateFolder: string, wanted: Inheritance): Promise<HostReview> {
   const homes = homesOf(stateFolder)
   if (homes === undefined) return { differences: differencesByDefault(wanted) }
   return {
     homes: homes.folder,
     sharedPath: homes.sharedPath,
-    worksInHome: landsInAccountHome(wanted),
     differences: await differencesWithHomes(wanted),
   }
 }
@@ -136,17 +127,6 @@ async function homeOf(stateFolder: string, homes: Homes, name: string, spec: Pro
     sharedHome: join(homes.sharedPath, name),
     variables: { XDG_CACHE_HOME: cache, ...Object.fromEntries(others) },
   }
-}
-
-/**
- * Without projects, a caller's current folder stands for the one in which the host was started. That is usually the
- * account's home, where all people's relative paths would meet.
- */
-function landsInAccountHome({ workingFolder, callerFolder }: Folders): boolean {
-  if (workingFolder === undefined || callerFolder === undefined) return false
-  const folder = resolve(workingFolder)
-  const isAccountHome = folder === attempt(() => realpathSync(accountHome()))
-  return isAccountHome && folder !== resolve(callerFolder) && !existsSync(join(folder, 'package.json'))
 }
 
 /** XDG_RUNTIME_DIR stays the host's, since it locates the sockets of members. */

@@ -27,6 +27,7 @@ import { capabilitySet } from '../naming/environment.ts'
 import { ExpectedVersion } from './jobs/expected-version.ts'
 import { allocations, Allocator } from './jobs/allocator.ts'
 import { Process } from './interface.ts'
+import { placesOf } from './programs/places.ts'
 import { Joins } from './programs/awaited-exits.ts'
 import { isFailureOfSending, ModuleSender, notSent, receiveTimeoutMs } from './jobs/module-sender.ts'
 import { type CallPlan, type CallSites, type Interruptions, type Refusals, RemoteCall } from './jobs/remote-call.ts'
@@ -197,7 +198,9 @@ export class RunClient implements CallSites {
   }
 
   async #startProgram(site: JobServer, url: string, options: StartOptions): Promise<RemoteProgram> {
-    const { args = [], env = {}, workingFolder, detached = false, bundle, folder } = options
+    const { args = [], env = {}, detached = false, bundle, folder } = options
+    const isLocal = (bundle ?? folder) === undefined
+    const { workingFolder = isLocal ? this.#options.people?.currentFolder() : undefined } = options
     const capabilities = capabilitySet(options.capabilities ?? {})
     const { project } = this.#options
     const abroad = (bundle ?? folder?.program) === undefined &&
@@ -205,7 +208,7 @@ export class RunClient implements CallSites {
       project.host !== this.hostOf(site) && {
         expected: {
           module: project.locationOf(url),
-          workingFolder: workingFolder && project.locationOf(workingFolder),
+          places: placesOf(project, undefined, workingFolder),
           files: project.versionOf(url).files,
         },
       }

@@ -157,6 +157,14 @@ const systemFolder = objectOf({
   host: optional(text(pathCharactersMax)),
 })
 
+const places = objectOf({
+  file: optional(moduleUrl),
+  workingFolder: optional(moduleUrl),
+  project: optional(objectOf({ name: text(pathCharactersMax), folder: text(pathCharactersMax) })),
+  isHome: optional(truth()),
+  namedIn: optional(oneOf(...projectKinds)),
+})
+
 const program = objectOf({
   module: moduleUrl,
   ...programFields,
@@ -167,11 +175,9 @@ const program = objectOf({
   detached: truth(),
   /** Runs this instead of the host's own copy of the module. */
   bundle: optional(bundleReference),
-  /**
-   * Sent to other hosts: the paths of module and working folder in the project, and the digests of the module's files.
-   */
+  /** Sent to other hosts: the module's path in the project, the digests of its files, and what the working folder means. */
   expected: optional(
-    objectOf({ module: optional(moduleUrl), workingFolder: optional(moduleUrl), files: listOf(text(64), 65_536) }),
+    objectOf({ module: optional(moduleUrl), files: listOf(text(64), 65_536), places: optional(places) }),
   ),
 })
 
@@ -180,14 +186,8 @@ const executableQuery = objectOf({
   workingFolder: optional(text(pathCharactersMax)),
   systemFolder: optional(systemFolder),
   searchPath: optional(text(argumentCharactersMax)),
-  /** Sent to other hosts: those two paths relative to the project, if they lie in it. */
-  places: optional(
-    objectOf({
-      file: optional(moduleUrl),
-      workingFolder: optional(moduleUrl),
-      namedIn: optional(oneOf(...projectKinds)),
-    }),
-  ),
+  /** Sent to other hosts. */
+  places: optional(places),
 })
 
 const findExecutable = {
@@ -258,21 +258,10 @@ export const Run = defineService('run', {
       ...inheritanceFields,
       isUmaskSent: optional(truth()),
       processors: optional(count),
-      /** A local working folder: the caller's host, its path there, and its place in the project. */
-      folder: optional(
-        objectOf({
-          host: optional(text(pathCharactersMax)),
-          path: text(pathCharactersMax),
-          place: text(pathCharactersMax),
-          projectKind: optional(oneOf(...projectKinds)),
-        }),
-      ),
     }),
     output: objectOf({
       homes: optional(text(pathCharactersMax)),
       sharedPath: optional(text(pathCharactersMax)),
-      worksInHome: optional(truth()),
-      otherFolder: optional(text(pathCharactersMax)),
       differences: listOf(text(argumentCharactersMax), 64),
     }),
   },

@@ -14,7 +14,7 @@ import {
   type Relay,
   storedSearchFolders,
 } from '../../platform/processes.ts'
-import type { Project, ProjectKind } from '../../platform/project.ts'
+import type { Project } from '../../platform/project.ts'
 import type { JobReply, JobRequest, Workers } from '../../platform/workers.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -33,6 +33,7 @@ import { type BundleThreads, jobLabel, Process, processesListedMax, Run, runName
 import { JobBatch, runOne } from './jobs/job-messages.ts'
 import { JobPool } from './jobs/job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
+import { placesOnHost } from './programs/places.ts'
 import { ProgramTable } from './programs/program-table.ts'
 import type { ProgramSpec, RunningProgram } from './programs/running-program.ts'
 import type { WorkingFolders } from './programs/system-folder.ts'
@@ -212,11 +213,11 @@ export class RunServer {
       return { obstacle, arch, cores, load: average, freeMegabytes, processes }
     }
     const exec: Handlers<RunOperations>['exec'] = async ({ query, terms, ...spec }, context) => {
-      const { url, obstacle = '', workingFolder, fileInHome } = await this.#findExecutable(query)
+      const { url, obstacle = '', workingFolder, isInHome, fileInHome } = await this.#findExecutable(query)
       if (url === undefined) throw new CardumenError('process-failed', obstacle)
       const folders = {
         workingFolder,
-        callerFolder: query.workingFolder,
+        isInHome,
         fileInHome,
         systemFolder: query.systemFolder,
         search: this.#laterSearch(query),
@@ -229,18 +230,12 @@ export class RunServer {
       callMany: (input, context) => new JobBatch(desk, input, context),
       prepare: ({ module }) => this.#prepare(module),
       load: () => this.#load(),
-      start: (spec, context) => this.#startProgram(this.#onThisHost(spec), context),
+      start: async (spec, context) => await this.#startProgram(await this.#onThisHost(spec), context),
       startUser: (spec, context) => this.#startUserProcess(spec, context),
       receive: (bundle) => this.#sent.ticketFor(bundle.digest, () => this.#openForJobs(bundle)),
       findExecutable,
       exec,
-      review: async ({ folder, ...wanted }) => {
-        const { people, project } = this.#options
-        const workingFolder = folder && (folder.host === project?.host ? folder.path : project?.pathOf(folder.place))
-        const review = await people?.review({ ...wanted, workingFolder, callerFolder: folder?.path })
-        const isOther = folder !== undefined && isOtherFolder(folder, workingFolder, project?.kind)
-        return { differences: [], ...review, ...(isOther && { otherFolder: workingFolder }) }
-      },
+      review: async (wanted) => ({ differences: [], ...(await this.#options.people?.review(wanted)) }),
       processes: () =>
         this.#programs
           .entries()
@@ -408,52 +403,51 @@ export class RunServer {
   }
 
   /** Finds a program from another host in this host's project. @throws CardumenError `module-differs` */
-  #onThisHost({ expected, ...spec }: ProgramInput): Omit<ProgramInput, 'expected'> {
-    const { project } = this.#options
+  async #onThisHost({
+    expected,
+    ...spec
+  }: ProgramInput): Promise<Omit<ProgramInput, 'expected'> & Pick<ProcessSpec, 'isInHome'>> {
+    const { project, processes } = this.#options
     if (expected === undefined || project?.host === undefined) return spec
     const module = expected.module === undefined ? spec.module : project.pathOf(expected.module)
     const version = project.versionOf(module)
     const difference = differenceOf(version, expected.files, version.files)
     if (difference !== undefined)
       throw moduleDiffers(`${spec.module} at ${this.#member.id}`, difference, project.host, 'no')
-    const workingFolder =
-      expected.workingFolder === undefined ? spec.workingFolder : project.pathOf(expected.workingFolder)
-    return { ...spec, module, workingFolder }
+    if (spec.workingFolder === undefined || spec.systemFolder !== undefined) return { ...spec, module }
+    const { workingFolder = spec.workingFolder, isInHome, obstacle } = placesOnHost(expected.places, project)
+    if (isInHome === true) return { ...spec, module, isInHome }
+    const lack = obstacle ?? (await processes.obstacleOfFolder?.(workingFolder))
+    if (lack === undefined) return { ...spec, module, workingFolder }
+    throw new CardumenError('module-differs', `${spec.module} at ${this.#member.id}: ${lack}.`, {
+      executed: 'no',
+      hint: 'Start it in a folder that the host has, or in a folder of the system.',
+    })
   }
 
   async #findExecutable(
     query: QueryInput,
-  ): Promise<ExecutableOffer & Pick<ProcessSpec, 'fileInHome'> & { readonly workingFolder: string }> {
-    const { processes, project, people } = this.#options
+  ): Promise<ExecutableOffer & Pick<ProcessSpec, 'isInHome' | 'fileInHome'> & { readonly workingFolder: string }> {
+    const { processes, project } = this.#options
     if (processes.findExecutable === undefined)
       throw new CardumenError('process-failed', 'A simulated member has no executables.')
-    const places = (await this.#takesFolderAsNamed(query)) ? undefined : query.places
-    const here = (location: string | undefined): string | undefined => location && project?.pathOf(location)
-    const folder = query.systemFolder ? '/' : (here(places?.workingFolder) ?? query.workingFolder ?? '.')
-    const workingFolder = folder.startsWith('/') ? folder : `${project?.folder ?? '.'}/${folder}`
-    const file = here(places?.file) ?? query.file
+    const here = placesOnHost(query.places, project)
+    const isLocal = query.systemFolder === undefined
+    const isInHome = isLocal && here.isInHome === true
+    const workingFolder = isLocal && !isInHome ? (here.workingFolder ?? query.workingFolder ?? '/') : '/'
+    const file = here.file ?? query.file
     const offer = await processes.findExecutable({ file, workingFolder, searchPath: query.searchPath })
-    const isRelative = query.systemFolder === undefined && query.file.indexOf('/') > 0
-    if (isRelative && (await people?.worksInHome({ workingFolder, callerFolder: query.workingFolder })) === true)
-      return { ...offer, workingFolder, fileInHome: query.file, url: encodeURI(query.file), obstacle: undefined }
+    if (here.obstacle !== undefined) return { ...offer, workingFolder, url: undefined, obstacle: here.obstacle }
+    if (isInHome && file.indexOf('/') > 0)
+      return { ...offer, workingFolder, isInHome, fileInHome: file, url: encodeURI(file), obstacle: undefined }
     // A stored program is examined when it starts.
     const stored = query.systemFolder?.program ?? this.#laterSearch(query)?.name
-    return { ...offer, workingFolder, ...(stored !== undefined && { url: encodeURI(stored), obstacle: undefined }) }
-  }
-
-  /**
-   * With homes for people, a folder that the caller has named is taken as it is, except between Node projects. If this
-   * host lacks it, a subfolder of that name may stand for it where the host was started, but never in a home.
-   */
-  async #takesFolderAsNamed({ places, workingFolder = '.' }: QueryInput): Promise<boolean> {
-    const { processes, project, people } = this.#options
-    if (places?.namedIn === undefined || (places.namedIn === 'package' && project?.kind === 'package')) return false
-    if ((await people?.hasHomes()) !== true) return false
-    const other = places.workingFolder === './' ? undefined : project?.pathOf(places.workingFolder ?? '')
-    if (other === undefined || project?.kind === 'home') return true
-    const canWorkIn = async (folder: string): Promise<boolean> =>
-      (await processes.findExecutable?.({ file: '/bin/sh', workingFolder: folder }))?.obstacle === undefined
-    return (await canWorkIn(workingFolder)) || !(await canWorkIn(other))
+    return {
+      ...offer,
+      workingFolder,
+      isInHome,
+      ...(stored !== undefined && { url: encodeURI(stored), obstacle: undefined }),
+    }
   }
 
   /** A query has no capabilities, so a PATH that leads into the system's files is searched only at the start. */
@@ -474,16 +468,6 @@ type ProgramInput = Parameters<Handlers<RunOperations>['start']>[0]
 type QueryInput = Parameters<Handlers<RunOperations>['findExecutable']>[0]
 type ListedProcess = Awaited<ReturnType<Handlers<RunOperations>['start']>>
 type ProcessInfo = ListedProcess['info']
-
-/** Two Node projects count as copies of one, and the homes of two machines as the same home. */
-function isOtherFolder(
-  { path, projectKind }: { readonly path: string; readonly projectKind?: ProjectKind | undefined },
-  workingFolder: string | undefined,
-  ownKind: ProjectKind | undefined,
-): boolean {
-  if (workingFolder === undefined || workingFolder.replace(/(?<=.)\/$/, '') === path) return false
-  return projectKind === 'folder' || projectKind !== ownKind
-}
 
 function infoOf(program: RunningProgram): ProcessInfo {
   const { module, args, owner, submitter } = program.spec

@@ -10,7 +10,7 @@ import { checkCount } from '../../../base/option-checks.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { executablePriorities } from '../../../platform/processes.ts'
-import type { Project, ProjectKind } from '../../../platform/project.ts'
+import type { Project } from '../../../platform/project.ts'
 import { DrainedHosts, readDrainedHosts } from '../../members/drained-hosts.ts'
 import { capabilitySet } from '../../naming/environment.ts'
 import type { RunClient } from '../client.ts'
@@ -22,6 +22,7 @@ import {
   pathCharactersMax,
 } from '../interface.ts'
 import type { RunService } from '../jobs/job-channel.ts'
+import { placesOf } from './places.ts'
 import { checkedSize, type ExecOptions, type PortableExec, type RemoteProgram } from './remote-program.ts'
 import { type Build, folderStartTimeoutMs } from './system-folder.ts'
 import { memoryMegabytesUseful, type JobServer } from '../jobs/job-servers.ts'
@@ -37,14 +38,6 @@ export interface Candidate {
   offer?: Awaited<ReturnType<RunService['findExecutable']>> | undefined
   /** Why it cannot run the executable. */
   obstacle?: string | undefined
-}
-
-/** A local folder: the caller's host, its path there, and its place in the caller's project. */
-export interface FolderLocation {
-  readonly host: string | undefined
-  readonly path: string
-  readonly place: string
-  readonly projectKind: ProjectKind
 }
 
 interface AbleMember {
@@ -74,25 +67,16 @@ export class Executables {
   async portable(file: string, options: PortableExec['options']): Promise<PortableExec> {
     check(file, options)
     const { client, project, build } = this.#caller
-    const { workingFolder } = options
     const found = await client.folderFor(file.includes('/') ? file : undefined, options)
     const folder = found && { ...found, ...(build && { isRecipe: true }) }
-    const isNamed = workingFolder !== undefined && options.isFolderImplied !== true && build === undefined
-    const places = placesOf(project, file, workingFolder, isNamed)
-    const isOwnHome = places?.workingFolder !== undefined && places.namedIn === undefined
+    const workingFolder = folder === undefined ? absoluteIn(project, options.workingFolder) : options.workingFolder
+    const places = placesOf(project, file, folder === undefined ? workingFolder : undefined)
+    const isNamed = options.workingFolder !== undefined && options.isFolderImplied !== true && build === undefined
     return {
       file,
-      options,
-      origin: { host: project?.host, folder, places, ...client.submission(isNamed && !isOwnHome) },
+      options: { ...options, workingFolder },
+      origin: { host: project?.host, folder, places, ...client.submission(isNamed && places?.isHome !== true) },
     }
-  }
-
-  /** Where a working folder lies in the caller's project, unless the caller has named it and means no other. */
-  locationOfFolder(path: string, isNamed: boolean): FolderLocation | undefined {
-    const { project } = this.#caller
-    const { workingFolder: place, namedIn } = placesOf(project, '', path, isNamed) ?? {}
-    if (project === undefined || place === undefined || namedIn !== undefined) return undefined
-    return { host: project.host, path, place, projectKind: project.kind }
   }
 
   /**
@@ -129,19 +113,10 @@ export class Executables {
   }
 }
 
-/** Where an executable and its working folder lie in the caller's project, if other hosts need to know. */
-function placesOf(
-  project: Project | undefined,
-  file: string,
-  workingFolder: string | undefined,
-  isNamed: boolean,
-): PortableExec['origin']['places'] {
-  // A process that starts in `/` takes that for its project, but /bin/sh is not a file of a project.
-  if (project?.host === undefined || project.folder === '/') return undefined
-  const places = { file: project.locationOf(file), workingFolder: workingFolder && project.locationOf(workingFolder) }
-  if (!isNamed || places.workingFolder === undefined) return places
-  const { kind } = project
-  return kind === 'home' && places.workingFolder === './' ? places : { ...places, namedIn: kind }
+/** A host must not complete the path with a folder of its own. */
+function absoluteIn(project: Project | undefined, path: string | undefined): string | undefined {
+  if (project === undefined || (path !== undefined && /^(?:\/|[a-z]:[\\/])/i.test(path))) return path
+  return path === undefined || path === '.' ? project.folder : `${project.folder}/${path}`
 }
 
 const followedDrains = new WeakMap<Member, Promise<DrainedHosts>>()
@@ -299,7 +274,7 @@ function unavailable(file: string, candidates: readonly Candidate[]): CardumenEr
     'executable-unavailable',
     `No host can run "${file}". ${[...reasons].toSorted().join('; ')}.`,
     {
-      hint: 'Correct what the message names. Executables are not copied: a missing one must be installed on a host.',
+      hint: 'Executables and local folders are not copied. Install what is missing, or choose a folder of the system with --in, or one that the hosts have with --folder.',
     },
   )
 }

@@ -18,7 +18,6 @@ import {
   type SignalName,
   type TerminalSize,
 } from '../../../platform/processes.ts'
-import type { ProjectKind } from '../../../platform/project.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import type { Client } from '../../../kernel/service.ts'
@@ -30,6 +29,7 @@ import { fromUtf8, toUtf8 } from '../../../base/text.ts'
 import { type Asker, retryCall } from '../../../store/retry.ts'
 import type { BundleReference } from '../bundles/interface.ts'
 import { inputBytesMax, type Process, terminalSideMax } from '../interface.ts'
+import type { Places } from './places.ts'
 
 export type ProcessClient = Client<(typeof Process)['operations']>
 /** What is known about a remote program, with its exit once it has ended. */
@@ -56,7 +56,7 @@ export interface ProgramOptions {
   readonly capabilities?: Readonly<Record<string, Capability>>
   /** Written to the program's input, which then ends. Left out: the input stays open for `write`. */
   readonly stdin?: ProgramInput
-  /** A local path. If it lies in a mount of the system, the program gets that folder on any host. */
+  /** A local path; default: the current folder. If it lies in a mount of the system, the program gets it on any host. */
   readonly workingFolder?: string
   /** A folder of `system.files` to work in, instead of `workingFolder`. A relative program is a file in it. */
   readonly systemFolder?: string | undefined
@@ -414,7 +414,7 @@ export interface PortableExec {
     /** Unset in older rows. */
     readonly submitter?: Submitter
     /** The paths in the caller's project, for other hosts. */
-    readonly places: ProjectLocations | undefined
+    readonly places: Places | undefined
   }
 }
 
@@ -440,11 +440,4 @@ export interface ExecOptions
   readonly timeoutMs?: number | undefined
   /** It is killed when it and its children together have more resident memory than this. Shared pages count once. */
   readonly memoryMegabytesMax?: number | undefined
-}
-
-interface ProjectLocations {
-  readonly file: string | undefined
-  readonly workingFolder: string | undefined
-  /** The kind of the caller's project, if the caller has named the working folder and does not mean its own home. */
-  readonly namedIn?: ProjectKind | undefined
 }
