@@ -84,8 +84,8 @@ export interface ExecutableTerms {
   readonly memoryMegabytesMax?: number | undefined
   readonly terminal?: TerminalSize | undefined
   /**
-   * For a detached program, the address of the daemon that runs it. SIGTERM then reaches its children too, its files are
-   * stored however it ends, and it has a mount of its own, which ends with that daemon's lease.
+   * For a detached program, the address of the daemon that runs it. SIGTERM then reaches its children too, and it
+   * has a mount of its own, which ends with that daemon's lease.
    */
   readonly supervisor?: string | undefined
   /** The time that all its processes have after a SIGTERM that reaches them all. Default 2,000. */

@@ -1,6 +1,5 @@
 /** Programs that work in a folder of the system, on a host that copies it and on one that mounts it. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import type { ExecOptions, RemoteProgram, System } from '../../src/cardumen.ts'
@@ -10,7 +9,6 @@ import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { slowWithFuse } from '../support/fuse.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
-import { until } from '../support/until.ts'
 
 const shellPath = `/tmp/cardumen-files-${process.getuid?.()}`
 
@@ -222,11 +220,20 @@ for (const way of ['copy', 'mount'] as const)
 
     it('merges appends, and lets several programs remove or touch one file', async () => {
       const folder = await folderWith({ log: '0', empty: '', old: '' })
-      const lineOf = (n: number): string => `cat; printf ${n} >> log; printf x >> empty; rm old; touch stamp`
+      const lineOf = (n: number): string => `cat; printf ${n} >> log; rm old; touch stamp empty`
       const programs = await Promise.all([1, 2, 3, 4].map((n) => start(folder, lineOf(n))))
       await Promise.all(programs.map(outputOf))
       const { log = '', ...others } = await textsIn(folder)
-      assert.deepEqual([log.split('').toSorted().join(''), others], ['01234', { empty: 'xxxx', stamp: '' }])
+      assert.deepEqual([log.split('').toSorted().join(''), others], ['01234', { empty: '', stamp: '' }])
+    })
+
+    it('keeps both versions of an empty file that two programs have filled', async () => {
+      const folder = await folderWith({ result: '' })
+      const [first, second] = await Promise.all([1, 2].map((n) => start(folder, `cat; printf ${n} > result`)))
+      assert.ok(first !== undefined && second !== undefined)
+      await outputOf(first)
+      await assert.rejects(outputOf(second), { code: 'changes-lost' })
+      assert.deepEqual(await textsIn(folder), { result: '1', 'result.conflict': '2' })
     })
 
     it('names a file that it cannot store, and stores the others', async () => {
@@ -241,13 +248,11 @@ for (const way of ['copy', 'mount'] as const)
       }
     })
 
-    it('stores the files of a program that fails, but not of one that is killed', async () => {
+    it('stores the files of a program that fails or is killed', async () => {
       const folder = await folderWith({})
       await (await start(folder, 'touch log; exit 1')).exit
-      const killed = await start(folder, 'touch half; pwd; kill $$')
-      const local = (await killed.stdout.text()).trim()
-      assert.deepEqual(await textsIn(folder), { log: '' })
-      await until(() => !existsSync(local), 'the copy is removed')
+      await (await start(folder, 'printf 1 > finished; kill -KILL $$')).exit
+      assert.deepEqual(await textsIn(folder), { log: '', finished: '1' })
     })
 
     it("gives new files the time of the caller's clock", async () => {

@@ -173,12 +173,13 @@ export class CopyChanges {
   }
 
   /** Whether the change can follow the latest version without costing another writer a byte. */
-  async #fits({ kind, base }: Change, latest: Stat | undefined): Promise<boolean> {
+  async #fits(change: Change, latest: Stat | undefined): Promise<boolean> {
+    const { base } = change
     if (base === undefined || latest?.kind !== 'file') return base === undefined && latest === undefined
     if (latest.capability.equals(base.capability)) return true
-    if (kind !== 'append' || latest.isSymbolicLink === true) return false
-    // On an empty file, `>` cannot be told from `>>`. Assume an append, unless the program can simply run again.
-    if (base.sizeBytes === 0) return !this.#isRepeatable
+    if (change.kind !== 'append' || latest.isSymbolicLink === true) return false
+    // On an empty file, `>` cannot be told from `>>`. So only a program that has added nothing is merged.
+    if (base.sizeBytes === 0) return !this.#isRepeatable && change.local.sizeBytes === 0
     return (await digestOf(this.#files.stream(latest.capability, { sizeBytes: base.sizeBytes }))) === base.digest
   }
 

@@ -157,9 +157,9 @@ export class HostFolders implements WorkingFolders {
         onInputDrain: () => events.onInputDrain(),
         onExit(status) {
           scratch?.remove()
-          // A program that was killed may have left half a file, which `make` would take for a whole one.
+          // A recipe that was killed may have left half a file, which `make` would take for a whole one.
           const isKilled = (status.signal ?? status.limit) !== undefined || (isInterrupted && status.code !== 0)
-          view.release(!isKilled || supervisor !== undefined).then(
+          view.release(!isKilled || folder.isRecipe !== true).then(
             () => events.onExit(status),
             (failure: unknown) => events.onExit(status, failure as Error),
           )
