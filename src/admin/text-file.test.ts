@@ -93,3 +93,8 @@ it('lines may end as on Unix, Windows or an old Mac, also within one file', asyn
     for (const last of [end, '\n'])
       assert.deepEqual(await readTextLines(written(`a b${end}c${last}`), 100), ['a b', 'c', ''])
 })
+
+it('lists that were joined keep their lines, and lose their byte order marks', async () => {
+  for (const end of ['', '\n', '\r\n'])
+    assert.deepEqual(await readTextLines(written(`\uFEFFa${end}\uFEFF\uFEFFb${end}\uFEFFc`), 100), ['a', 'b', 'c'])
+})

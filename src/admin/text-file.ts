@@ -21,9 +21,12 @@ export async function readText(path: string, bytesMax: number): Promise<string> 
   return text
 }
 
-/** Returns the lines of a file, and throws like `readText`. */
+/**
+ * Returns the lines of a file, and throws like `readText`. A byte order mark inside it begins a file that `cat` has
+ * appended, and so a new line.
+ */
 export async function readTextLines(path: string, bytesMax: number): Promise<string[]> {
-  return linesOf(await readText(path, bytesMax))
+  return linesOf(await readText(path, bytesMax)).flatMap((line) => line.replace(/^\uFEFF+/, '').split(/\uFEFF+/))
 }
 
 /** Yields the same text in pieces, for files that may be larger than memory. A piece may end between any two characters. */
