@@ -4,6 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { join, type System } from '../../src/cardumen.ts'
+import { deleteOutputOfDeletedRuns, printedStartsOf } from '../../src/node/detached/kept-output.ts'
 import type { Detached } from '../../src/services/detached/inspect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { onlyIf, slow } from '../support/effort.ts'
@@ -85,8 +86,8 @@ describe('a detached program', slow, () => {
 
   it('has a log that shows or counts every line of all ranks', async () => {
     await submit('flood', '--gang 2', 'seq 50000')
-    const followed = await cardumen('logs flood --raw --follow')
-    const stored = await cardumen('logs flood --raw')
+    const followed = await cardumen('logs flood --raw --since 1h --follow')
+    const stored = await cardumen('logs flood --raw --since 1h')
     assert.match(stored, /older lines are no longer kept/)
     for (const text of [followed, stored]) {
       const counts = text.matchAll(/^\[\d] \d+$|(\d+) (?:older )?line/gm).map((match) => Number(match[1] ?? 1))
@@ -95,6 +96,31 @@ describe('a detached program', slow, () => {
         100_000,
       )
     }
+  })
+
+  it('keeps all that each rank prints, unchanged, until its run is deleted', async () => {
+    const script = `seq 200000; printf 'token: the\\r\\33[1m{}'; echo oh {} >&2`
+    await submit('whole', '--gang 2', script)
+    const outputOf = (rank: number): string =>
+      `${Array.from({ length: 200_000 }, (_, at) => at + 1).join('\n')}\ntoken: the\r\u001B[1m${rank}`
+    const raw = (...flags: string[]) => sandbox.run(['logs', 'whole', '--raw', ...flags])
+    assert.ok((await raw('--follow', '--rank', '1')).stdout === outputOf(1))
+    const { engine } = system.internals.member
+    await deleteOutputOfDeletedRuns(engine)
+    const { stdout, stderr } = await raw()
+    assert.deepEqual([stdout === outputOf(0) + outputOf(1), stderr], [true, 'oh 0\noh 1\n'])
+    assert.equal((await raw('--tail', '2')).stdout, '200000\ntoken: the\r\u001B[1m1')
+    const run = await system.runs.get('whole').describe()
+    await submit('whole', '--output /dev/null', 'echo')
+    await deleteOutputOfDeletedRuns(engine)
+    assert.deepEqual(await printedStartsOf(engine, run), [])
+  })
+
+  it('keeps the output of each start of an item, and says that there were several', async () => {
+    await submit('twice', '-n 1 --retries 1', '[ -e once ] && exec echo whole; touch once; printf half; exit 1')
+    await ended('twice')
+    assert.match(await cardumen('logs twice/1 --raw'), /^halfwhole\n.* 2 starts.* --start 2/)
+    assert.equal(await cardumen('logs twice/1 --raw --start 2'), 'whole\n')
   })
 
   it('shows its progress bar while it runs', async () => {

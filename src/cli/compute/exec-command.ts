@@ -84,7 +84,7 @@ export const execCommand = defineCommand({
     option('--name <name>', 'with --detach: its name'),
     option(
       '--output <path>',
-      'with --detach: store its whole output in this file of the system, and errors in PATH.err; {} is the number of the item or rank',
+      'with --detach: also store its output in this file of the system, and errors in PATH.err; {} is the number of the item or rank; /dev/null keeps only the log',
     ),
     timeOption('--stop-timeout <time>', 'with --detach: the time from SIGTERM to SIGKILL, 10 s by default'),
     option(

@@ -8,7 +8,7 @@ import { lastArgument, shellWord } from '../../os/command-word.ts'
 import type { System } from '../../services/system.ts'
 import { printServiceLog, printServiceLogs, serviceLogInputs } from '../compute/print-service-log.ts'
 import { ownProgram } from '../compute/detached.ts'
-import { argument, defineCommand, option } from '../shell/command.ts'
+import { argument, defineCommand, option, wholeNumber } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { note } from '../shell/terminal.ts'
 import { printLog } from './print-run-output.ts'
@@ -19,11 +19,13 @@ const failedRunsNamedMax = 3
 export const logsCommand = defineCommand({
   name: 'logs',
   summary: 'print what a run or a kept service has printed',
-  description: `Prints the log of a durable run, a queued job or a kept service, from any host.\nWithout an argument: the last ${linesOfEachService} lines of every kept service, and the commands for runs that have failed.\n--follow ends when the run has ended, or the service was removed.`,
+  description: `Prints the log of a durable run, a queued job or a kept service, from any host.\nWithout an argument: the last ${linesOfEachService} lines of every kept service, and the commands for runs that have failed.\nFor a detached program, --raw gives its whole output, byte for byte.\n--follow ends when the run has ended, or the service was removed.`,
   inputs: [
     argument('[run|service]', 'the key of a run, or the path of a service'),
     ...serviceLogInputs,
     option('--step <name>', 'only the lines of this step of a run').conflicts('copy'),
+    option('--rank <n>', 'with --raw: only this rank of a gang', wholeNumber(0, 1e6)),
+    option('--start <n>', 'with --raw: only this one of the starts that have printed, from 1', wholeNumber(1, 1e6)),
     option('--json', 'print JSON, one line per line'),
   ],
   examples: [
@@ -51,6 +53,8 @@ export const logsCommand = defineCommand({
     }
     try {
       const run = runs.get((await ownProgram(system, name))?.name ?? name)
+      const { printKeptOutput } = await import('../compute/print-kept-output.ts')
+      if (options.copy === undefined && (await printKeptOutput(system, run.key, options))) return
       if (options.copy === undefined) return await printLog(system, run, options)
       await run.describe({ stepsLimit: 1 })
       throw usageError(oneLine(`--copy needs a service, but ${name} is a run.`))

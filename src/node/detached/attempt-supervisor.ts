@@ -28,6 +28,7 @@ import {
   SupervisorService,
 } from '../../services/detached/interface.ts'
 import { currentCapabilities, ReplacedRootError } from '../../services/detached/client.ts'
+import { deleteOutputOfDeletedRuns, KeptOutput } from './kept-output.ts'
 import { OutputFile, type OutputTarget } from './output-file.ts'
 import { outputPathOf } from './output-pattern.ts'
 import { MpiRanks } from './mpi/mpi-ranks.ts'
@@ -48,6 +49,8 @@ const endedAttemptsMax = 1_024
 const pollsAtOnce = 1_024
 /** How long a stopped attempt waits for unavailable files, beyond its time to stop. */
 const lastOutputMs = 30_000
+/** The first cleanup comes early, since a daemon on a laptop may not live for an hour. */
+const outputCleanup = { firstMs: 300_000, everyMs: 3_600_000 }
 
 export async function offerSupervision(system: System): Promise<void> {
   const { member } = system.internals
@@ -99,6 +102,19 @@ export async function offerSupervision(system: System): Promise<void> {
   await member.serve(SupervisorService, { poll, stop, launches, offer, running }, { isAuxiliary: true, onClosing })
   const options = { name: supervisorName, isAuxiliary: true, closesLast: true, concurrency: pollsAtOnce }
   await member.serve(SupervisorService, { poll, stop, launches, offer, running }, options)
+  scheduleOutputCleanup(system, outputCleanup.firstMs)
+}
+
+/** Only the first supervisor does the work. Two at once would do no harm. */
+function scheduleOutputCleanup(system: System, delayMs: number): void {
+  const { member } = system.internals
+  const onDue = (): void => {
+    if (member.isClosing || member.endError !== undefined) return
+    scheduleOutputCleanup(system, outputCleanup.everyMs)
+    if (member.servers(supervisorName).some(({ address }) => address < member.address)) return
+    deleteOutputOfDeletedRuns(member.engine).catch(reportAs(member, 'delete the output of deleted programs', anyOutage))
+  }
+  member.clock.after(delayMs, onDue, { background: true })
 }
 
 /** An older row has only the name of the submitter. */
@@ -182,7 +198,11 @@ class Attempt {
       const given = withId(submitted, this.#system.internals.member.engine.systemId, run)
       const program = withGpus(this.#system.stateFolder, withSubmitter(await withCapabilitiesNow(this.#system, given)))
       const kill = (): void => void running?.kill('SIGKILL').catch(() => undefined)
-      const files = this.#interruption() === undefined ? await this.#openFiles(program, kill) : []
+      const target = this.#outputTarget(program, kill)
+      const files = this.#interruption() === undefined ? await this.#openFiles(program, target) : []
+      const rank = program.gang && Number(program.options.env?.['CARDUMEN_RANK'])
+      const { engine } = this.#system.internals.member
+      const kept = program.keepsOutput && new KeptOutput(engine, target, { run, attempt }, rank)
       const interruption = this.#interruption()
       if (interruption !== undefined) return interruption
       running = await delays.start(() => mpi.start(attempt, program, warn), isWanted)
@@ -190,15 +210,15 @@ class Attempt {
       void this.#endWhenStopped(running, program.stopTimeoutMs)
       if (program.gang?.isSliced === true && !this.#isStopping) slices.add(attempt, running)
       const output = Promise.allSettled([
-        this.#read(running.stdout, 'log', files[0]),
-        this.#read(running.stderr, 'error', files[1]),
+        this.#read(kept?.copy('stdout', running.stdout) ?? running.stdout, 'log', files[0]),
+        this.#read(kept?.copy('stderr', running.stderr) ?? running.stderr, 'error', files[1]),
       ])
       this.#pid = (await running.info().catch(() => undefined))?.pid
       delays.watch(this.#pid)
       this.#wakeup.wake()
       const failure = (await output).find((each) => each.status === 'rejected')
       const status = await running.ended
-      if (failure !== undefined && files.length > 0) throw failure.reason
+      if (failure !== undefined && (files.length > 0 || kept !== undefined)) throw failure.reason
       // An interruption has priority, because a program that has only saved its checkpoint may exit with 0 too.
       return this.#interruption() ?? { kind: 'exited', status }
     } catch (error) {
@@ -213,21 +233,24 @@ class Attempt {
     }
   }
 
-  /** The files for its standard output and its standard error, if it has asked for them. */
-  async #openFiles(program: Program, onFailure: () => void): Promise<OutputFile[]> {
-    if (program.output === undefined) return []
-    const { root } = program.options.capabilities
-    if (root === undefined) throw new Error('--output needs a root directory, and the program has none.')
+  #outputTarget({ stopTimeoutMs }: Program, onFailure: () => void): OutputTarget {
     const { member } = this.#system.internals
     const { clock } = member
     let untilMs = Infinity
-    void this.#stopping.promise.then(() => (untilMs = clock.now() + program.stopTimeoutMs + lastOutputMs))
+    void this.#stopping.promise.then(() => (untilMs = clock.now() + stopTimeoutMs + lastOutputMs))
+    const hasLeft = (): boolean => member.endError !== undefined || clock.now() > untilMs
+    return { files: this.#system.files.withoutHashing(), clock, hasLeft, onFailure }
+  }
+
+  /** The files for its standard output and its standard error, if it has asked for them. */
+  async #openFiles(program: Program, common: OutputTarget): Promise<OutputFile[]> {
+    if (program.output === undefined) return []
+    const { root } = program.options.capabilities
+    if (root === undefined) throw new Error('--output needs a root directory, and the program has none.')
     const target: OutputTarget = {
+      ...common,
       files: this.#system.files.at(root).withoutHashing(),
       mode: outputModeOf(this.#system.stateFolder, program),
-      clock,
-      hasLeft: () => member.endError !== undefined || clock.now() > untilMs,
-      onFailure,
     }
     const path = outputPathOf(program, program.output)
     const [stdout, stderr] = [new OutputFile(target, path), new OutputFile(target, `${path}.err`)]

@@ -12,8 +12,8 @@ import type { Files, FileStat, Stat } from '../../services/files/interface.ts'
 import { type Asker, retryCall } from '../../store/retry.ts'
 import { isOutage } from '../../services/mount/client.ts'
 
-const unstoredBytesMax = 8_388_608
-const storeAfterMs = 10_000
+export const unstoredBytesMax = 8_388_608
+export const storeAfterMs = 10_000
 
 export interface OutputTarget extends Asker {
   readonly files: Files

@@ -105,7 +105,7 @@ export async function detach(
     needs,
     stopTimeoutMs,
     retries,
-    output,
+    ...(output !== '/dev/null' && { output, keepsOutput: true }),
     submitter,
   }
   if (encode(program).length > programBytesMax)

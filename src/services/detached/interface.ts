@@ -54,6 +54,8 @@ export interface Program extends PoolProgram {
   readonly retries?: number | undefined
   /** The pattern of the file that gets its whole output. */
   readonly output?: string | undefined
+  /** Whether its supervisors store all that it prints. Unset in older rows, and for `--output /dev/null`. */
+  readonly keepsOutput?: true
   /** Set for an attached program: the command that starts it. Its run only holds the reservation (`attached-reservation.ts`). */
   readonly heldFor?: Address
 }
