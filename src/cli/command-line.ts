@@ -11,7 +11,7 @@ import { redactedNames } from './shell/hiding-options.ts'
 import { type SystemFolder, systemFolderOf } from '../node/local/mount-table.ts'
 import { currentFolder } from '../os/working-folder.ts'
 import { reachesOf } from './shell/destroying.ts'
-import { checkEmptyOptions } from './shell/empty-options.ts'
+import { refuseEmptyOptions } from './shell/empty-options.ts'
 import { audited } from './shell/audited.ts'
 import { codeIfDeclined } from './shell/question.ts'
 import { cardumenVersion } from '../base/version.ts'
@@ -272,7 +272,7 @@ async function checkWhatItReaches(command: Command, options: StandardOptions): P
   const name = nameOf(command).replace(/^\S+ /, '')
   const operands = command.registeredArguments.map((each, at) => [each.name(), command.processedArgs[at]] as const)
   const reaches = reachesOf(name, { ...options, ...Object.fromEntries(operands) })
-  await checkEmptyOptions({ ...options }, reaches.length > 0)
+  refuseEmptyOptions({ ...options }, reaches.length > 0)
   const mount = reaches.length === 0 ? undefined : mountAround()
   if (mount !== undefined)
     await (await import('./shell/destructive-reach.ts')).checkReach(name, reaches, mount, options)

@@ -71,15 +71,6 @@ describe('in a pool with --multi-user', needsPostgres, () => {
     assert.deepEqual((await awaited(pool, 'member-dead')).commands, ['cardumen up --members 1'])
   })
 
-  it("a person's up asks on a terminal, also while no host is running", async () => {
-    const line = "export -f cardumen; echo n | SHELL=/bin/bash script -qec 'cardumen up --members 1' /dev/null"
-    const { code, stdout } = await ben.shell(line)
-    assert.match(stdout, warning)
-    assert.match(stdout, /\[y\/N\].*No member was started/s)
-    assert.equal(code, 1)
-    assert.match((await run(ben, 'cardumen down')).stderr, /Nothing was running/)
-  })
-
   it("the pool's account restarts its host without a warning, and a person's script with one", async () => {
     assert.doesNotMatch((await run(pool, 'cardumen up --members 1')).stderr, /real home/)
     assert.equal(await problemOf(ben, 'member-dead'), undefined)

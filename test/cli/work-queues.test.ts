@@ -51,7 +51,7 @@ it('lists, shows, pauses and resumes queues, and retries and cancels their jobs'
   assert.match(await queues('/q --pause --cancel', 2), /not both/)
 })
 
-it('asks in a terminal before it changes many', {
+it('changes many only after a typed yes', {
   skip: slow.skip || onlyIf(process.platform === 'linux', 'with the script of util-linux').skip,
 }, async () => {
   await using box = new Sandbox()
@@ -60,7 +60,10 @@ it('asks in a terminal before it changes many', {
   const { send } = system.open(defineWork('mail', { send: (_: number) => undefined }))
   for (const words of ['queues /q --empty', 'runs --state ready --cancel']) {
     await send.with({ queue }).startMany(Array.from({ length: 11 }, () => 0))
+    const unasked = await box.run(['work', ...words.split(' ')])
+    assert.match(`${unasked.code} ${unasked.stderr}`, /^1 .*no terminal.* 11 .*add --yes/s)
     for (const [answer, left] of [
+      ['-n', 11],
       ['n', 11],
       ['y', 0],
     ] as const) {

@@ -136,7 +136,9 @@ describe('a pool with --multi-user, and people on other hosts', needsPostgres, (
     await eventually(async () => assert.match((await as('ana', 'work runs --function exec')).stdout, /many\/1/))
     const declined = await onTerminal('ben', 'work runs --prefix single --cancel', 'n')
     assert.match(declined, /single is a program of ana\..*Nothing was changed/s)
-    const { stderr } = await as('ben', 'work runs --function exec --cancel')
+    const unasked = await as('ben', 'work runs --function exec --cancel')
+    assert.match(`${unasked.code} ${unasked.stderr}`, /^1 .*Nothing was changed.*add --yes/s)
+    const { stderr } = await as('ben', 'work runs --function exec --cancel --yes')
     assert.match(stderr, /^(?=.*"many")(?=.*"single")(?!.*"own").* are programs of ana\.$/m)
   })
 
@@ -151,11 +153,11 @@ describe('a pool with --multi-user, and people on other hosts', needsPostgres, (
     assert.match(stderr, /result is a program of ana\./)
   })
 
-  it('an empty option that widens a command gets a warning, and a terminal is asked before a purge', async () => {
-    assert.match((await as('ben', 'down --home=')).stderr, /--home is empty/)
-    assert.match((await as('ben', 'restore absent.db --engine=')).stderr, /--engine is empty/)
+  it('an empty option that would widen a command is refused', async () => {
+    for (const line of ['down --home=', 'restore absent.db --engine=', 'work runs --prefix= --purge']) {
+      const { code, stderr } = await as('ben', line)
+      assert.match(`${code} ${stderr}`, /^2 .*--\w+ is empty/, line)
+    }
     assert.doesNotMatch((await as('ben', 'work runs --prefix=')).stderr, /is empty/)
-    const declined = await onTerminal('ana', 'work runs --prefix "" --purge', 'n')
-    assert.match(declined, /--prefix is empty, so it matches every key\..*Continue\?.*Nothing was changed/s)
   })
 })

@@ -24,7 +24,7 @@ it('a program, the command and the console cancel the descendants of a run that 
   const ways: Record<string, (key: string) => Promise<unknown>> = {
     program: (tag) => system.runs.cancel({ tag }, { descendants: true }),
     command: async (tag) =>
-      assert.equal((await box.run(['work', 'runs', '--tag', tag, '--cancel', '--descendants'])).code, 0),
+      assert.equal((await box.run(['work', 'runs', '--tag', tag, '--cancel', '--descendants', '--yes'])).code, 0),
     one: (key) => ask('workChangeRun', { key, ...action }),
     ticked: (key) => ask('workChangeListedRuns', { keys: [key], ...action }),
     matching: (prefix) =>

@@ -1,10 +1,6 @@
 /** What commands that destroy may reach from inside a mounted home. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
-import process from 'node:process'
-import { after, before, describe, it, mock } from 'node:test'
+import { after, before, describe, it } from 'node:test'
 import { Command } from 'commander'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
 import type { System } from '../../src/cardumen.ts'
@@ -13,91 +9,66 @@ import { checkReach } from '../../src/cli/shell/destructive-reach.ts'
 import type { SystemFolder } from '../../src/node/local/mount-table.ts'
 import { locationAt } from '../../src/node/local/state-folder.ts'
 import { rootDigestOf } from '../../src/node/working-folders/find-in-mount.ts'
-import { personName } from '../../src/os/user-name.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
 import { slowWithFuse } from '../support/fuse.ts'
 
-type Verdict = 'silent' | 'warned' | 'refused'
+type Verdict = 'runs' | 'refused'
 type Row = readonly [command: string, given: Given, verdict: Verdict]
 
 describe('a command that destroys', slow, () => {
-  const ownHome = `/people/${personName()}`
   let sandbox: Sandbox
   let system: System
   before(async () => {
     sandbox = new Sandbox()
     system = await sandbox.member('m1')
     const removed = ['/home/ana/old/a', '/home/ben/thesis', '/old/a', '/runs/a']
-    for (const path of [...removed, '/home/ana/notes', '/notes', '/data', `${ownHome}/results`])
+    for (const path of [...removed, '/home/ana/notes', '/notes', '/data'])
       await system.files.put(path, path, { parents: true })
     for (const path of [...removed, '/home/ana/old']) await system.files.remove(path, { recursive: true })
   })
   after(() => sandbox[Symbol.asyncDispose]())
 
-  /** A local folder stands for the mount. */
   async function assertVerdicts(shown: Pick<SystemFolder, 'path' | 'rootDigest'>, rows: readonly Row[]): Promise<void> {
-    const mountPoint = `${sandbox.folder}/shown`
-    mkdirSync(mountPoint, { recursive: true })
-    writeFileSync(`${mountPoint}/notes`, '')
-    await using queue = createServer().listen(`${mountPoint}/jobs`)
-    await once(queue, 'listening')
-    const mount = { ...shown, mountPoint, mountedPath: '/', stateFolder: system.stateFolder }
+    const mount = { ...shown, mountPoint: '/shown', mountedPath: '/', stateFolder: system.stateFolder }
     for (const [command, given, expected] of rows) {
-      const options = { ...locationAt(system.stateFolder), command: 'rm', program: new Command(), yes: true }
-      const write = mock.method(process.stderr, 'write', () => true)
-      const verdict = await checkReach(command, reachesOf(command, given), mount, options)
-        .then(() =>
-          write.mock.calls.some((call) => /Warning: /.test(String(call.arguments[0]))) ? 'warned' : 'silent',
-        )
-        .catch((error: unknown) => (isCardumenError(error, 'option-invalid') ? 'refused' : error))
-      write.mock.restore()
+      const options = { ...locationAt(system.stateFolder), command: 'rm', program: new Command() }
+      const verdict = await checkReach(command, reachesOf(command, given), mount, options).then(
+        () => 'runs',
+        (error: unknown) => (isCardumenError(error, 'option-invalid') ? 'refused' : error),
+      )
       assert.equal(verdict, expected, `${command} ${JSON.stringify(given)}`)
     }
   }
 
-  it('is refused in "mount --root" if its path has two meanings, and warns if it leaves the home', async () => {
+  it('is refused in "mount --root" if it leaves that folder', async () => {
     const rootDigest = rootDigestOf((await system.files.stat('/home/ana')).capability)
     await assertVerdicts({ path: '/', rootDigest }, [
       ['undelete', { purge: true, path: '/' }, 'refused'],
       ['undelete', { purge: true, path: '/old' }, 'refused'],
       ['undelete', { purge: true, path: 'notes' }, 'refused'],
-      ['undelete', { purge: true, path: '/runs' }, 'warned'],
-      ['undelete', { purge: true, path: '/home/ana' }, 'silent'],
+      ['undelete', { purge: true, path: '/home/ana' }, 'runs'],
       ['collect', { setHistory: 0, folder: '/' }, 'refused'],
       ['collect', { setGrace: 1_000 }, 'refused'],
-      ['collect', { setGrace: 1e10 }, 'silent'],
+      ['collect', { setGrace: 1e10 }, 'runs'],
       ['rm', { path: ['/home/ana/notes', '/notes'] }, 'refused'],
       ['rm', { path: ['/*'] }, 'refused'],
-      ['rm', { path: ['/no*'] }, 'refused'],
-      ['rm', { path: ['/job-*'] }, 'warned'],
-      ['service restart', { path: '/notes' }, 'warned'],
-      ['work queues', { empty: true, path: '/notes' }, 'warned'],
       ['work queues', { empty: true, path: '/jobs' }, 'refused'],
-      ['rm', { path: ['/data'] }, 'warned'],
-      ['rm', { path: ['/home/ana/*'] }, 'silent'],
+      ['rm', { path: ['/data'] }, 'refused'],
+      ['rm', { path: ['/home/ana/*'] }, 'runs'],
       ['mv', { from: '/notes', to: ['/home/ana'] }, 'refused'],
       ['put', { file: '/elsewhere/notes', path: ['/'] }, 'refused'],
-      ['put', { file: `${sandbox.folder}/shown/notes`, path: ['/'] }, 'warned'],
-      ['put', { file: 'new', path: ['/'] }, 'silent'],
-      ['work discard', {}, 'warned'],
+      ['put', { file: 'new', path: ['/'] }, 'runs'],
+      ['work discard', {}, 'refused'],
     ])
   })
 
-  it('warns in a shared home if it reaches beyond it', async () => {
-    await assertVerdicts({ path: ownHome }, [
-      ['undelete', { purge: true, path: '/' }, 'warned'],
-      ['undelete', { purge: true, path: ownHome }, 'silent'],
-      ['undelete', { purge: true, path: 'results' }, 'refused'],
-      ['undelete', { purge: true, path: 'runs' }, 'warned'],
-      ['collect', { setGrace: 1_000 }, 'warned'],
-      ['rm', { path: ['/notes'] }, 'silent'],
-      ['work runs', { cancel: true }, 'warned'],
-      ['work runs', { cancel: true, key: 'mine' }, 'silent'],
-    ])
-    await assertVerdicts({ path: '/' }, [
-      ['undelete', { purge: true, path: '/' }, 'silent'],
-      ['collect', { setGrace: 1_000 }, 'silent'],
+  it('is refused in a subfolder if it would take a relative path from the root', async () => {
+    await assertVerdicts({ path: '/home/ana' }, [
+      ['undelete', { purge: true, path: '/home/ana' }, 'runs'],
+      ['undelete', { purge: true, path: 'runs' }, 'refused'],
+      ['rm', { path: ['/notes'] }, 'runs'],
+      ['work runs', { cancel: true }, 'runs'],
     ])
   })
 

@@ -505,7 +505,7 @@ if child: os.wait()`
 
   it('keeps the keys from being replaced until what a killed mount has left is stored', async () => {
     const own = { home: `${scratch.path}/rekeyed-home` }
-    const rekey = (): Promise<string> => sh(`CARDUMEN_HOME="${own.home}" "$node" "$main" rekey`)
+    const rekey = (): Promise<string> => sh(`CARDUMEN_HOME="${own.home}" "$node" "$main" rekey --yes`)
     const folder = `${scratch.path}/rekeyed`
     await using killed = await Mount.at(folder, own)
     const file = fs.openSync(`${folder}/draft`, 'w')

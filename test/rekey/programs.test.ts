@@ -77,7 +77,7 @@ describe('after rekey', () => {
       'item-{}',
     )
     await output('down')
-    assert.deepEqual((await sandbox.json<RekeyReport>(['rekey'])).runs, [])
+    assert.deepEqual((await sandbox.json<RekeyReport>(['rekey', '--yes'])).runs, [])
     await output('work', 'resume')
     await output('up', '--members', '1')
     await output('wait', 'sweep')

@@ -6,11 +6,10 @@ import { reviewDatabase } from '../../services/members/confirmed-database.ts'
 import { type DiscardedKind, discardedKinds } from '../../services/members/discard-report.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
-import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
-import { confirm, Declined, mayAsk } from '../shell/question.ts'
+import { confirm } from '../shell/question.ts'
 import { note, print } from '../shell/terminal.ts'
 
 export interface DiscardReport {
@@ -37,7 +36,7 @@ export const discardCommand = defineCommand({
     'Cancels all unfinished runs and detached programs without their code, and drops owed undos, due failure handlers, staged writes, missed instants, alarms and unacknowledged messages.\nSchedules and kept services stay. It needs "cardumen work pause", lists the work first, and asks. If it is interrupted, repeat it.',
   inputs: [
     option('--dry-run', 'only list the work; this needs no pause'),
-    option('-y, --yes', 'do not ask; without a terminal, nothing is discarded unless this is given'),
+    option('-y, --yes', 'do not ask'),
     jsonOption,
   ],
   examples: [
@@ -60,12 +59,11 @@ export const discardCommand = defineCommand({
     const standing = await reviewDatabase(engine)
     if (standing !== undefined && standing.original === undefined)
       note(`${standing.label} is the confirmed database, and may be the original.`)
-    if (mayAsk(options)) await confirm('Discard this work for good?')
-    else if (options.yes !== true) {
-      if (isJson) print(JSON.stringify(report))
-      note('There is no terminal in which to ask: add --yes.')
-      throw new Declined(exitCode.failed)
-    }
+    if (options.yes !== true)
+      await confirm('Discard this work for good?').catch((error: unknown) => {
+        if (isJson) print(JSON.stringify(report))
+        throw error
+      })
     using interruption = new Interruption()
     using bar = new ProgressBar('discarding', totalOf(found))
     const onProgress = (count: number): void => bar.advanceTo(Math.min(count, totalOf(found)))

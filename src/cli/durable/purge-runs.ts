@@ -14,7 +14,7 @@ import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinExisting, joinUnlessFull, openExisting } from '../shell/joined.ts'
-import { confirmMany, mayAsk } from '../shell/question.ts'
+import { confirmMany } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
 import { unlessRemoved } from '../../admin/run-changes.ts'
@@ -41,13 +41,15 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
   const choice = new PurgeChoice(engine, { ...options, filter, key, named, waivedBy: system?.internals.member })
   const programs = await choice.programNames()
   const reachesColleague = programs.length > 0 && (await noteOwnersUnlessFull(options, programs))
-  if (options.dryRun === true || mayAsk(options)) {
+  // A key or an age says what is meant, however many runs that is.
+  const isDeliberate = key !== undefined || ((options.olderThan ?? 0) > 0 && !reachesColleague)
+  if (options.dryRun === true || !(isDeliberate || options.yes === true)) {
     const { count, amount } = await preview(choice, options)
     if (options.dryRun === true) {
       note(`This would purge ${amount}. Nothing was changed.`)
       return exitCode.ok
     }
-    await confirmMany(`Purge ${amount}?`, count, reachesColleague && key === undefined)
+    await confirmMany(`Purge ${amount}?`, count, reachesColleague)
   }
   let result: RunDeletion
   {

@@ -22,7 +22,7 @@ import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
 import { plain } from '../../node/local/plain-value.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
-import { confirmMany, mayAsk } from '../shell/question.ts'
+import { confirmMany } from '../shell/question.ts'
 import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { exclusionsFor, unlessRemoved } from '../../admin/run-changes.ts'
@@ -96,7 +96,8 @@ export const queuesCommand = defineCommand({
     if (path === undefined) return await list(await system.internals.queues.all(), hasWorkers, isJson)
     const { capability } = await system.internals.resources.existing(path, ['queue'])
     const queue = system.queue(capability)
-    if (isBulk && (options.dryRun ?? mayAsk(options))) {
+    const isDeliberate = options.yes === true || (options.olderThan ?? 0) > 0
+    if (isBulk && (options.dryRun ?? !isDeliberate)) {
       const { ready, held = 0, running, waiting, failed } = await queue.describe()
       const queued = ready + held + waiting
       let jobsMax = { retry: failed, cancel: queued + running, empty: queued, clean: 0 }[action]

@@ -3,7 +3,7 @@ import { attempt } from '../../base/thrown.ts'
 import { InvalidArgumentError } from 'commander'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { Interruption } from '../shell/interruption.ts'
-import { confirmMany, mayAsk } from '../shell/question.ts'
+import { confirmMany } from '../shell/question.ts'
 import { hidingOptions, redactedNames } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
@@ -124,7 +124,7 @@ const inputs = [
   option('--keep-children', 'with --purge: spare the children that the key or the filters do not select'),
   option('--waive-undos', 'with --purge: also remove failed runs and those that owe undos, which then never run'),
   option('--dry-run', 'list the runs that a change would apply to, and change nothing').conflicts('fork'),
-  option('-y, --yes', "do not ask in a terminal before changing more than 10 runs, or a colleague's program"),
+  option('-y, --yes', "do not ask before changing more than 10 runs, or a colleague's program"),
   option('--events', 'print what one run has emitted').conflicts(notWithOutput),
   option('--logs', 'print the lines that one run has printed').conflicts(['events', ...notWithOutput]),
   option('--step <name>', 'with --logs: only the lines of this step'),
@@ -428,7 +428,7 @@ async function changeAll(system: System, options: Options): Promise<number | voi
     options,
   )
   const title = `${verbOf(options)} ${counted(found.length, 'run')}`
-  if (mayAsk(options)) await confirmMany(`${title}?`, found.length, reachesColleague)
+  if (options.yes !== true) await confirmMany(`${title}?`, found.length, reachesColleague)
   // Each retry checks again, since a run may be cancelled or forked while the question is open.
   const action = { ...options, unless: exclusionsFor(options.include, options.state) }
   using interruption = new Interruption()
@@ -469,7 +469,7 @@ async function cancelWithDescendants(system: System, options: Options): Promise<
   }
   const reachesColleague = await noteOwners(system, programs)
   await noteUndos(system, keys, options)
-  if (mayAsk(options))
+  if (options.yes !== true)
     await confirmMany(`Cancel ${counted(keys.length, 'run')} with all descendants?`, keys.length, reachesColleague)
   const tag = (stuck ?? pinnedTo ?? limit) === undefined ? onlyTagOf(filterOf(options)) : undefined
   const { cancelled, unreadable } = await system.runs.cancel(tag === undefined ? keys : { tag }, {

@@ -14,7 +14,7 @@ import { argument, defineCommand, option, type OptionsOf, timeOption, wholeNumbe
 import { exitCode } from '../shell/exit-code.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
 import { joinExisting } from '../shell/joined.ts'
-import { confirm, confirmMany, mayAsk } from '../shell/question.ts'
+import { confirm, confirmMany } from '../shell/question.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print } from '../shell/terminal.ts'
 import { noteIfUnreadable } from './printed-run-changes.ts'
@@ -40,7 +40,7 @@ const inputs = [
   option('--retry', 'run the undos again, and nothing else of their runs').conflicts('waive'),
   timeOption('--timeout <time>', 'with --retry: how long to wait for the outcomes (default: 30s)'),
   option('--waive', 'give the undos up for good, after you have settled them in another way'),
-  option('-y, --yes', 'do not ask in a terminal before changing more than 10 runs, or retrying the undos of a child'),
+  option('-y, --yes', 'do not ask before changing more than 10 runs, or retrying the undos of a child'),
   ...hidingOptions,
   option('--json', 'print JSON, one line per undo or changed run'),
 ]
@@ -140,7 +140,7 @@ async function changeAll(
   const calls = options.retry ? [...owed.values()].flat().filter(({ reason }) => reason === 'child') : []
   for (const call of calls) note(childWarningOf(call))
   const question = `${options.retry ? 'Retry' : 'Waive'} the undos of ${counted(keys.length, 'run')}?`
-  if (mayAsk(options)) await (calls.length > 0 ? confirm(question) : confirmMany(question, keys.length))
+  if (options.yes !== true) await (calls.length > 0 ? confirm(question) : confirmMany(question, keys.length))
   const requested: (Result | undefined)[] = []
   for (const some of chunksOf(keys, changesAtOnce)) {
     const requests = some.map(async (key): Promise<Result | undefined> => {

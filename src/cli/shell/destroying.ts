@@ -14,8 +14,8 @@ export type Reach =
   | { readonly kind: 'object'; readonly path: string }
   /** It deletes old versions at the path and below it, for good. */
   | { readonly kind: 'history'; readonly path: string }
-  /** It replaces a file that has this path. `source` is the local file that is stored there. */
-  | { readonly kind: 'target'; readonly path: string; readonly source?: string }
+  /** It replaces a file that has this path. */
+  | { readonly kind: 'target'; readonly path: string }
   /** It decides how long the history of all folders is kept. */
   | { readonly kind: 'grace'; readonly graceMs: number }
   /** It acts on the whole system, whatever the root is. */
@@ -100,7 +100,7 @@ function targets(given: Given, first: string, others: string): Reach[] {
   const target = textsOf(given[others]).at(-1)
   if (target?.startsWith('/') !== true) return []
   return sourcesOf(given, first, others).flatMap((source) =>
-    [target, pathWithin(target, lastName(source))].map((path) => ({ kind: 'target' as const, path, source })),
+    [target, pathWithin(target, lastName(source))].map((path) => ({ kind: 'target' as const, path })),
   )
 }
 

@@ -1,16 +1,15 @@
-/** An unset variable of the shell leaves an option empty. Some options then select more, or another system, than was meant. */
+/** An unset variable of the shell leaves an option empty. Some options would then select more, or another system, than was meant. */
+import { usageError } from '../../admin/errors.ts'
 import type { Given } from './destroying.ts'
-import { confirmIfWatched, mayAsk } from './question.ts'
-import { noteWarning } from './command-warning.ts'
 
-/** Warns, and on a terminal asks before a command that destroys. @throws Declined. */
-export async function checkEmptyOptions(given: Given, isDestroying: boolean): Promise<void> {
+/** @throws CardumenError `option-invalid`. */
+export function refuseEmptyOptions(given: Given, isDestroying: boolean): void {
   const outcomes = {
-    home: 'this command uses the default state folder',
-    engine: 'the state folder decides which system this command uses',
-    ...(isDestroying && { prefix: 'it matches every key' }),
+    home: 'this command would use the default state folder',
+    engine: 'the state folder would decide which system this command uses',
+    ...(isDestroying && { prefix: 'it would match every key' }),
   }
-  const empty = Object.entries(outcomes).filter(([name]) => given[name] === '')
-  for (const [name, outcome] of empty) noteWarning(`--${name} is empty, so ${outcome}.`)
-  if (empty.length > 0 && isDestroying && mayAsk(given)) await confirmIfWatched('Continue?')
+  for (const [name, outcome] of Object.entries(outcomes))
+    if (given[name] === '')
+      throw usageError(`--${name} is empty, so ${outcome}.`, `Give --${name} a value, or leave it out.`)
 }

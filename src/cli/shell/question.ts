@@ -1,19 +1,22 @@
-/** The question before a command changes many things, or does something risky. */
+/** The question before a command changes many things, or does something risky. Only a typed yes or `--yes` agrees. */
 import process from 'node:process'
 import { createInterface } from 'node:readline'
+import { oneLine } from '../../base/safe-text.ts'
 import { exitCode } from './exit-code.ts'
 import { Interruption } from './interruption.ts'
 import { note } from './terminal.ts'
 
 const unaskedMax = 10
+/** A script may have a terminal that no one watches, as in tmux or under `ssh -t`. It must not wait without end. */
 const answerMsMax = 60_000
+const yesAdvice = 'To go ahead without the question, add --yes.'
 
 /** The user has not agreed. `audited` marks the command's entry with that. */
 export class Declined extends Error {
   readonly exitCode: number
 
-  constructor(code: number, outcome = 'Nothing was changed.') {
-    super(outcome)
+  constructor(code: number, reason?: string) {
+    super(reason === undefined ? 'Nothing was changed.' : `${reason} Nothing was changed. ${yesAdvice}`)
     this.exitCode = code
   }
 }
@@ -24,42 +27,26 @@ export function codeIfDeclined(error: unknown): number {
   return error.exitCode
 }
 
-/** A script is never asked, since it could not answer. */
-export function mayAsk({ yes }: { readonly yes?: boolean }): boolean {
-  return yes !== true && process.stdin.isTTY === true && process.stderr.isTTY === true
-}
-
-/** @throws Declined, also at Ctrl-C. */
+/** @throws Declined, like `confirm`. */
 export async function confirmMany(question: string, count: number, reachesColleague = false): Promise<void> {
-  if (count > unaskedMax) await confirm(question)
-  else if (reachesColleague) await confirmIfWatched(question)
+  if (count > unaskedMax || reachesColleague) await confirm(question)
 }
 
-/** @throws Declined, also at Ctrl-C. */
-export function confirm(question: string): Promise<void> {
-  return ask(question)
-}
-
-/**
- * For a command that scripts run without `--yes`. A script may have a terminal, as in tmux or under `ssh -t`, so without
- * an answer the command continues as it would without a terminal.
- * @param outcome - what to say after a no, if the command has already changed something.
- * @throws Declined, also at Ctrl-C.
- */
-export function confirmIfWatched(question: string, outcome?: string): Promise<void> {
-  return ask(`${question} Without an answer, it continues in ${answerMsMax / 1_000} s.`, outcome, answerMsMax)
-}
-
-async function ask(question: string, outcome?: string, waitMs?: number): Promise<void> {
+/** @throws Declined after a no, at Ctrl-C, without a terminal, and without an answer in time. */
+export async function confirm(question: string): Promise<void> {
+  if (!process.stdin.isTTY || !process.stderr.isTTY)
+    throw new Declined(exitCode.failed, `There is no terminal in which to ask: "${oneLine(question)}"`)
   using interruption = new Interruption()
   process.stderr.write(`${question} [y/N] `)
-  const lines = createInterface({ input: process.stdin, signal: interruption.signal })
-  const unanswered = Promise.withResolvers<undefined>()
-  const timer = waitMs === undefined ? undefined : setTimeout(() => unanswered.resolve(undefined), waitMs)
-  const answer = await Promise.race([lines[Symbol.asyncIterator]().next(), unanswered.promise])
-  clearTimeout(timer)
+  const signal = AbortSignal.any([interruption.signal, AbortSignal.timeout(answerMsMax)])
+  const lines = createInterface({ input: process.stdin, signal })
+  const answer = await lines[Symbol.asyncIterator]().next()
   lines.close()
-  if (answer === undefined || answer.done === true) process.stderr.write('\n')
-  if (answer === undefined || (answer.done !== true && /^y(es)?$/i.test(answer.value.trim()))) return
-  throw new Declined(interruption.exitCode || exitCode.failed, outcome)
+  if (answer.done !== true) {
+    if (/^y(es)?$/i.test(answer.value.trim())) return
+    throw new Declined(exitCode.failed)
+  }
+  process.stderr.write('\n')
+  if (interruption.signal.aborted) throw new Declined(interruption.exitCode)
+  throw new Declined(exitCode.failed, 'There was no answer.')
 }

@@ -1,14 +1,12 @@
 /** Tells a person that members without `--multi-user` would give colleagues' programs this account's real home. */
 import { someOf } from '../../admin/units.ts'
 import { visible } from '../../base/safe-text.ts'
-import { runningDaemons } from '../../node/local/daemon-records.ts'
 import { hostSetting, storeHostSetting } from '../../node/local/host-settings.ts'
 import { isHostFolder } from '../../node/local/state-folder.ts'
 import { shellWord } from '../../os/command-word.ts'
 import { accountHome, userName } from '../../os/user-name.ts'
 import type { System } from '../../services/system.ts'
 import { reviewsOf } from './host-reviews.ts'
-import { confirmIfWatched, mayAsk } from './question.ts'
 import { note, styledError } from './terminal.ts'
 
 /**
@@ -22,19 +20,13 @@ export async function learnPoolHomes(system: System): Promise<string[]> {
   return having.map(({ host }) => host)
 }
 
-/**
- * Call this before daemons start. On a terminal it asks, unless some are running already.
- * @param isDeliberate - whether the command has `--multi-user default`.
- * @throws Declined.
- */
-export async function guardRealHome(system: System, isDeliberate: boolean, beforeOutput: () => void): Promise<void> {
+/** Call this before daemons start. */
+export async function guardRealHome(system: System, beforeOutput: () => void): Promise<void> {
   const { stateFolder } = system
   if (!isHostFolder(stateFolder) || hostSetting(stateFolder, 'multi-user') !== undefined) return
   const hosts = await learnPoolHomes(system)
   beforeOutput()
-  const isLent = warnOfRealHome(stateFolder, hosts)
-  if (isLent && !isDeliberate && mayAsk({}) && runningDaemons(stateFolder).length === 0)
-    await confirmIfWatched('Start members here all the same?', 'No member was started.')
+  warnOfRealHome(stateFolder, hosts)
 }
 
 /** Needs no engine. Returns whether it has warned. */

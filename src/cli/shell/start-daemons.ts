@@ -62,7 +62,7 @@ export async function startDaemons(
   const daemons = await observedUp(
     { ...given, ...(disk && { disk }), ...settings, members, onProgress },
     {
-      beforeStart: (system) => guardRealHome(system, options.multiUser === 'default', () => bar.clear()),
+      beforeStart: (system) => guardRealHome(system, () => bar.clear()),
       onSpawn: (child) => void started.push(child),
       onNeighbours: (found) => void neighbours.push(...found),
     },

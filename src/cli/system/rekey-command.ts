@@ -9,7 +9,7 @@ import { passwordOption } from '../hosts/host-options.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { openExisting } from '../shell/joined.ts'
-import { confirm, mayAsk } from '../shell/question.ts'
+import { confirm } from '../shell/question.ts'
 import { note, print } from '../shell/terminal.ts'
 
 export interface RekeyReport extends Holders {
@@ -33,7 +33,7 @@ export const rekeyCommand = defineCommand({
   inputs: [
     option('--dry-run', 'only list what would stop working; members may be running'),
     option('--force', 'go on although runs or durable objects hold capabilities, or a mount has left changes unstored'),
-    option('-y, --yes', 'do not ask in a terminal'),
+    option('-y, --yes', 'do not ask'),
     passwordOption,
     jsonOption,
   ],
@@ -78,7 +78,7 @@ export const rekeyCommand = defineCommand({
     if (isDry) return options.json === true ? print(JSON.stringify(report)) : print('Nothing was changed.')
     if (!(await isRekeyUnfinished(engine))) {
       if (options.force !== true) refuseLosses(report)
-      if (mayAsk(options)) await confirm('Replace the keys?')
+      if (options.yes !== true) await confirm('Replace the keys?')
     }
     await rekey(engine, { folder, secretPrefixes, whileClosed: () => administration?.replaceAuthority(folder) })
     if (options.json === true) return print(JSON.stringify({ ...report, isDone: true }))

@@ -63,8 +63,8 @@ test('a filling etcd warns, a full one can be seen, and a purge lets the system 
   assert.match(await a.output(['work', 'runs', 'waiting']), /state +waiting/)
   assert.match(await output('doctor'), /fail {2}etcd: .*out of space/s)
 
-  await assertFails(a.run(['work', 'runs', '--purge', '--prefix', 'job-1']), /only the user "root"/)
-  assert.match(await a.output(['work', 'runs', '--purge'], { env }), /^Purged \d+ runs/)
+  await assertFails(a.run(['work', 'runs', '--yes', '--purge', '--prefix', 'job-1']), /only the user "root"/)
+  assert.match(await a.output(['work', 'runs', '--yes', '--purge'], { env }), /^Purged \d+ runs/)
   await until(async () => (await a.run(['host', 'ready'])).code === 0, 'the host is ready')
   assert.doesNotMatch(await output('status'), /space/)
   await waiting.send('go', 'on')
