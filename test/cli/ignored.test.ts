@@ -15,6 +15,7 @@ const files = {
   'calls.sh': '#!/bin/sh\nsh inner.sh bare.job',
   'inner.sh': 'echo "SLURM_JOB_ID=$SLURM_JOB_ID"',
   list: 'pbs.sh\n',
+  names: 'a\nb\n',
   solver: '\x7fELF\0libmpi.so.40\0',
   'typo.mts': 'export default { member: {} }',
   'named.mts': 'export const members = {}',
@@ -72,15 +73,21 @@ describe('what has no effect', () => {
       else assert.match(stderr, warning)
     })
 
-  for (const [line, input, isDropped] of [
-    ['{ cardumen exec -d true; cat; } < list', '', true],
-    ['cat list | { cardumen exec -n 1 true; cat; }', '', true],
-    ['cardumen exec -d true; cat', files.list, true],
-    ['cardumen exec -d true', '', false],
-    ['cardumen exec --lines /dev/stdin true < list', '', false],
+  const loop = 'while read -r name; do submit $name; done'
+  for (const [line, expected] of [
+    ['submit a < names', 'a\nb\n'],
+    [`${loop} < names`, 'b\n'],
+    [`cat names | ${loop}; cardumen ps b --json | grep -c done`, 'b\n1\n'],
+    ['seq 100000 | cardumen exec -d --name a wc -l > /dev/null && cardumen logs a --raw -f', '100000\n'],
+    ['seq 100000 | { cardumen exec -n 1 wc -l; wc -l; }', '100000\n100000\n'],
+    ['cardumen exec -n 2 --at-once 1 cat < names', 'a\nb\na\nb\n'],
+    ['cardumen exec --lines /dev/stdin sh -c "cat; echo {}" < list', 'pbs.sh\n'],
+    ['yes | cardumen exec -d cat 2>&1 | grep -c -e --input', '1\n'],
+    ['printf "cardumen exec -n 1 cat\\necho next" | bash', 'next\n'],
   ] as const)
-    it(`"${line}" ${isDropped ? 'warns of its input, and leaves it unread' : 'drops no input'}`, slow, async () => {
-      const { stdout, stderr } = await box.shell(line, { input })
-      assert.deepEqual([stderr.includes('standard input'), stdout.endsWith(files.list)], [isDropped, isDropped], stderr)
+    it(`"${line}" gives programs their input, and takes none from a loop`, slow, async () => {
+      const submit = 'submit() { cardumen exec -d --name $1 cat > /dev/null && cardumen logs $1 --raw --follow; }'
+      const { stdout, stderr } = await box.shell(`export -f cardumen; ${submit}; ${line}`)
+      assert.equal(stdout, expected, stderr)
     })
 })

@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
 import { resolve } from 'node:path'
 import process from 'node:process'
+import { Readable } from 'node:stream'
 import { usageError } from '../../admin/errors.ts'
 import { memberId } from '../../base/identifiers.ts'
 import { visible } from '../../base/safe-text.ts'
@@ -22,6 +23,7 @@ import { execDetached, ownProgram } from './detached.ts'
 import { warnOfIgnored } from './ignored.ts'
 import { warnOfInheritance } from './inheritance-warnings.ts'
 import { countMax, execAwayFrom, failuresOption, readLines, retriesMax, runMany } from './attached-sweep.ts'
+import { offeredInput } from './offered-input.ts'
 import { gangOf, needsOf, needsOptions } from './needs.ts'
 import { megabytes } from '../shell/amounts.ts'
 import {
@@ -62,15 +64,12 @@ export const execCommand = defineCommand({
     option('--priority <level>', 'its share of busy processors').choices(executablePriorities),
     timeOption('--timeout <time>', 'end it after this time'),
     option('--memory <size>', 'kill it above this much memory, such as 500M or 2G', megabytes),
-    option(
-      '-n, --count <runs>',
-      'run it many times, without input; {} is the number of the run',
-      wholeNumber(1, countMax),
-    ),
+    option('-n, --count <runs>', 'run it many times; {} is the number of the run', wholeNumber(1, countMax)),
     option('--lines <file>', 'run it for each line; {} is the line, and - reads the input').conflicts([
       'count',
       'terminal',
     ]),
+    option('--input <file>', 'with -n, --lines or --detach: the input of each run; - waits for all of a pipe'),
     option('--retries <n>', 'with -n, --lines or --detach: repeat a failed run so often', wholeNumber(0, retriesMax)),
     failuresOption,
     option(
@@ -117,6 +116,11 @@ export const execCommand = defineCommand({
     if (items === undefined && failuresMax !== undefined) throw usageError('--max-failures needs -n or --lines.')
     if (items === undefined && retries !== undefined && !options.detach)
       throw usageError('--retries needs -n, --lines or --detach.')
+    if (items === undefined && options.input !== undefined && !options.detach)
+      throw usageError(
+        '--input needs -n, --lines or --detach.',
+        'Otherwise the program reads the input of this command.',
+      )
     if (count !== undefined && options.terminal) throw usageError('-t and -n exclude each other.')
     if (!options.detach && (options.name ?? options.stopTimeout) !== undefined)
       throw usageError('--name and --stop-timeout need --detach.')
@@ -154,6 +158,7 @@ export const execCommand = defineCommand({
     await using system = await joinHere(options, options.folder)
     const reviews = await warnOfInheritance(system, args, common)
     await warnOfIgnored(system, { ...common, file, args, items, gang, reviews }, options)
+    const input = options.detach || items !== undefined ? await offeredInput(options) : undefined
     if (options.detach) {
       const { name, stopTimeout: stopTimeoutMs = stopTimeoutMsDefault } = options
       for (const each of after) each.name = (await ownProgram(system, each.name))?.name ?? each.name
@@ -170,6 +175,7 @@ export const execCommand = defineCommand({
         gang,
         after,
         output: options.output,
+        input: input && (await system.files.create(input)).capability,
       }
       return await execDetached(system, file, submission)
     }
@@ -183,8 +189,9 @@ export const execCommand = defineCommand({
       return await execReserved(system, file, attached, needs, attend)
     }
     const limits = { atOnce: atOnce ?? atOnceDefault, retries, failuresMax }
+    const stdin = (): string | Readable => (input === undefined ? '' : Readable.from(input(0)))
     return await runMany(countOf(items), limits, relay, (number, failedOn) =>
-      execAwayFrom(system, failedOn, file, withItem({ ...common, args, stdin: '' }, items, number)),
+      execAwayFrom(system, failedOn, file, withItem({ ...common, args, stdin: stdin() }, items, number)),
     )
   },
 })

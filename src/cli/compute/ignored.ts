@@ -8,7 +8,6 @@ import type { HostReview } from '../../platform/processes.ts'
 import type { ExecOptions } from '../../services/compute/client.ts'
 import type { System } from '../../services/system.ts'
 import { noteWarning } from '../shell/command-warning.ts'
-import { hasUnusedInput } from './offered-input.ts'
 import { directiveWarnings, placeholderWarnings, variableWarnings } from './other-tools.ts'
 import { type ScriptReader, scriptReader } from './script-reader.ts'
 import { scriptTextWarnings } from './script-text.ts'
@@ -30,27 +29,13 @@ interface Submission extends ExecOptions {
 }
 
 interface Flags {
-  readonly detach?: true
-  readonly lines?: string
   readonly output?: string
   readonly env: Readonly<Record<string, string>>
 }
 
 export async function warnOfIgnored(system: System, submission: Submission, flags: Flags): Promise<void> {
-  const warnings = [
-    ...inputWarnings(submission, flags),
-    ...patternWarnings(submission, flags),
-    ...(await fileWarnings(system, submission, flags)),
-  ]
+  const warnings = [...patternWarnings(submission, flags), ...(await fileWarnings(system, submission, flags))]
   for (const text of new Set(warnings)) noteWarning(text)
-}
-
-function inputWarnings({ items }: Submission, { detach, lines }: Flags): string[] {
-  if ((!detach && items === undefined) || !hasUnusedInput(lines)) return []
-  const subject = items === undefined ? 'a detached program' : 'the items of a sweep'
-  return [
-    `The standard input does not reach ${subject}. Write sh -c 'COMMAND < FILE', or --lines - for one run per line. If the input is not meant for it, add < /dev/null.`,
-  ]
 }
 
 function patternWarnings({ args, items, gang }: Submission, { output = '', env }: Flags): string[] {

@@ -27,7 +27,7 @@ import {
   supervisorName,
   SupervisorService,
 } from '../../services/detached/interface.ts'
-import { currentCapabilities, ReplacedRootError } from '../../services/detached/client.ts'
+import { currentCapabilities, reissuedOf, ReplacedRootError } from '../../services/detached/client.ts'
 import { deleteOutputOfDeletedRuns, KeptOutput } from './kept-output.ts'
 import { OutputFile, type OutputTarget } from './output-file.ts'
 import { outputPathOf } from './output-pattern.ts'
@@ -308,5 +308,6 @@ class Attempt {
 
 async function withCapabilitiesNow(system: System, program: Program): Promise<Program> {
   const capabilities = await currentCapabilities(system, program.options.capabilities)
-  return { ...program, options: { ...program.options, capabilities } }
+  const input = program.input && (await reissuedOf(system.internals.member.engine, { input: program.input }))['input']
+  return { ...program, input, options: { ...program.options, capabilities } }
 }

@@ -35,7 +35,7 @@ import { programs } from './detached-run.ts'
 
 export { nameFor, programNamed } from './program-names.ts'
 export { programOfRank } from './ranks.ts'
-export { currentCapabilities, ReplacedRootError } from './reissued.ts'
+export { currentCapabilities, reissuedOf, ReplacedRootError } from './reissued.ts'
 export { definePrograms, programs } from './detached-run.ts'
 
 const pollMs = 100
@@ -61,6 +61,7 @@ export interface DetachOptions extends ExecOptions {
   readonly atOnce?: number | undefined
   readonly failuresMax?: number | undefined
   readonly output?: Program['output']
+  readonly input?: Program['input']
   readonly needs?: Program['needs']
   readonly gang?: GangRequest | undefined
   readonly after?: readonly WantedDependency[]
@@ -87,7 +88,7 @@ export async function detach(
   { prepare }: DetachHooks = {},
 ): Promise<string> {
   const { items, atOnce, failuresMax, after: wanted = [], ...single } = given
-  const { name, stopTimeoutMs, on, timeoutMs, retries, needs, gang, output, submitter, ...rest } = single
+  const { name, stopTimeoutMs, on, timeoutMs, retries, needs, gang, input, output, submitter, ...rest } = single
   const { member } = system.internals
   if (items !== undefined) checkSweep(items, name)
   const after = await pin(system, wanted)
@@ -105,6 +106,7 @@ export async function detach(
     needs,
     stopTimeoutMs,
     retries,
+    input,
     ...(output !== '/dev/null' && { output, keepsOutput: true }),
     submitter,
   }

@@ -6,6 +6,7 @@
  * `Program`, `Plan`, `Sweep`, `Command`, `Outcome` and `Status` are stored: fields may be added, never renamed.
  */
 import type { Address } from '../../base/identifiers.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
 import {
   checked,
@@ -52,6 +53,8 @@ export interface Program extends PoolProgram {
   readonly stopTimeoutMs: number
   /** How often it starts again after it has failed. The loss of its host is not a failure. */
   readonly retries?: number | undefined
+  /** The file that each start reads as its standard input. */
+  readonly input?: Capability | undefined
   /** The pattern of the file that gets its whole output. */
   readonly output?: string | undefined
   /** Whether its supervisors store all that it prints. Unset in older rows, and for `--output /dev/null`. */

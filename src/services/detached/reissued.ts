@@ -40,7 +40,7 @@ export async function currentCapabilities(system: System, submitted: CapabilityS
   )
 }
 
-async function reissuedOf(engine: Engine, submitted: CapabilitySet): Promise<CapabilitySet> {
+export async function reissuedOf(engine: Engine, submitted: CapabilitySet): Promise<CapabilitySet> {
   const entries = Object.entries(submitted).map(async ([name, capability]) => {
     const row = await engine.get(reissuedKeyOf(capability))
     return [name, (row && Capability.fromBytes(row.value)) ?? capability] as const

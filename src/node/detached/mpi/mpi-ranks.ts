@@ -11,6 +11,7 @@ import {
   type Program,
   supervisorAt,
 } from '../../../services/detached/interface.ts'
+import { storedInput } from '../stored-input.ts'
 import { loadedMpi, openMpiText } from './detection.ts'
 import { Launcher } from './launcher.ts'
 import { shellInput } from './remote-shell.ts'
@@ -33,8 +34,9 @@ export class MpiRanks {
   async start(attempt: string, program: Program, warn: (text: string) => void): Promise<RemoteProgram> {
     const executables = await this.#system.internals.executables()
     const { mpiRole: role, options } = program
+    const input = program.input && storedInput(this.#system, program.input)
     if (role === undefined) {
-      const running = await executables.supervise(program)
+      const running = await executables.supervise(program, input)
       // One warning is enough, and a gang of one rank needs none.
       if (program.gang !== undefined && options.env?.['CARDUMEN_RANK'] === '1')
         void loadedMpi(running).then(
@@ -50,10 +52,13 @@ export class MpiRanks {
             program,
             shellInput((exits) => this.#ask(role, exits), ending.signal),
           )
-        : executables.supervise({
-            ...program,
-            options: { ...options, env: { ...options.env, ...this.#addLauncher(attempt, role, ending.signal) } },
-          }))
+        : executables.supervise(
+            {
+              ...program,
+              options: { ...options, env: { ...options.env, ...this.#addLauncher(attempt, role, ending.signal) } },
+            },
+            input,
+          ))
       if (role.kind === 'launcher' && role.hosts.length > 1)
         void loadedMpi(running).then((library) => library === 'open-mpi' && warn(`[${openMpiText}]`))
       void running.ended.then(({ code }) => {
