@@ -1,13 +1,8 @@
 /** The programs that run on the members. All are asked at once; there is no central list that could be out of date. */
 import { type MemberId, memberOf } from '../base/identifiers.ts'
-import type { HiddenFields } from '../base/hidden-fields.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
-import { isHostVariable } from '../os/host-variables.ts'
-import { detachedWork } from '../platform/processes.ts'
-import { workNameOf } from '../platform/work-targets.ts'
 import type { ProcessInfo } from '../services/compute/client.ts'
 import type { System } from '../services/system.ts'
-import { hiddenFields } from './hiding.ts'
 
 export interface ListedProgram {
   readonly memberId: MemberId
@@ -67,14 +62,4 @@ export async function nameOfProcess(system: System, wanted: string): Promise<str
     if (owner !== undefined) return owner.name
   }
   return programName(found)
-}
-
-/** What to hide in the log of a run, which may be a detached program. */
-export async function hiddenInLogOf(system: System, key: string): Promise<HiddenFields> {
-  const { findRun } = await import('../services/durable/runs/read/inspect.ts')
-  const { row } = await findRun(system.internals.member.engine, key)
-  if (workNameOf(row.module) !== detachedWork) return hiddenFields()
-  const { findDetached } = await import('../services/detached/inspect.ts')
-  const variables = Object.entries((await findDetached(system, key))?.program.options.env ?? {})
-  return hiddenFields().withVariables(Object.fromEntries(variables.filter(([name]) => !isHostVariable(name))))
 }

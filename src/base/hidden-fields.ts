@@ -36,6 +36,8 @@ type Variables = Readonly<Record<string, string>>
 export class HiddenFields {
   #names: readonly string[]
   #variables: ReadonlyMap<string, string> = new Map()
+  #erased: ReadonlySet<string> = new Set()
+  #person: string | undefined
 
   /**
    * @param redact - names to hide beside the usual ones; `false` hides nothing.
@@ -48,13 +50,38 @@ export class HiddenFields {
     this.#names = redact === false ? [] : [...usualNames, ...redact].map(folded)
   }
 
-  /** The rule for a program's log, which also hides its variables where the log quotes them, as `env` does. */
-  withVariables(variables: Variables): HiddenFields {
-    if (this.#names.length === 0) return this
-    const wider = new HiddenFields()
-    wider.#names = this.#names
+  /** The rule for the person who is asking. The variables of other people's programs are then never shown. */
+  forPerson(person: string): HiddenFields {
+    const own = this.#copy()
+    own.#person = person
+    return own
+  }
+
+  /** Whether a program is that of the person who is asking. @param submitter - `USER@HOST`. */
+  isFor(submitter: string | undefined): boolean {
+    return this.#person === undefined || submitter === undefined || submitter.replace(/@[^@]*$/, '') === this.#person
+  }
+
+  showsVariablesOf(submitter: string | undefined): boolean {
+    return this.#names.length === 0 && this.isFor(submitter)
+  }
+
+  /**
+   * The rule for a program's log, which also hides its variables where the log quotes them, as `env` does.
+   * @param erased - the names of those whose values are no longer known. The rest of a line is hidden after each.
+   */
+  withVariables(variables: Variables, erased: readonly string[] = []): HiddenFields {
+    const wider = this.#copy()
     wider.#variables = new Map(Object.entries(variables).filter(([, value]) => value.length >= secretCharactersMin))
+    wider.#erased = new Set(erased)
     return wider
+  }
+
+  #copy(): HiddenFields {
+    const copy = new HiddenFields(false)
+    copy.#names = this.#names
+    copy.#person = this.#person
+    return copy
   }
 
   /** Only the end of a name counts, without case or punctuation: `token` hides `ACCESS_TOKEN`, but not `tokens`. */
@@ -66,7 +93,7 @@ export class HiddenFields {
 
   /** Copies a decoded value, with `mark` for each hidden one: in objects, errors, maps, pairs and texts. */
   inValue(given: unknown, mark = hiddenMark): unknown {
-    const value = this.#names.length > 0 && isProgram(given) ? withoutVariables(given, mark) : given
+    const value = isProgram(given) && !this.showsVariablesOf(given.submitter) ? withoutVariables(given, mark) : given
     if (typeof value === 'string') return this.inText(value, mark)
     if (typeof value !== 'object' || value === null) return value
     const inner = (each: unknown): unknown => this.inValue(each, mark)
@@ -92,7 +119,7 @@ export class HiddenFields {
 
   /** Hides the fields that a message or a line of a log quotes, also if the text was cut inside one. */
   inText(given: string, mark = hiddenMark): string {
-    const text = this.#variables.size === 0 ? given : this.#withoutQuotedVariables(given, mark)
+    const text = this.#variables.size + this.#erased.size === 0 ? given : this.#withoutQuotedVariables(given, mark)
     let shown = ''
     let from = 0
     for (const { 0: whole, 1: name = '', 2: nameQuote, 3: separator, index } of text.matchAll(label)) {
@@ -122,19 +149,12 @@ export class HiddenFields {
       // A name may follow the "\n" of a quoted text.
       const value =
         this.#variables.get(name) ?? (text[index - 1] === '\\' ? this.#variables.get(name.slice(1)) : undefined)
-      if (value === undefined) continue
+      const isErased = this.#erased.has(name) || (text[index - 1] === '\\' && this.#erased.has(name.slice(1)))
+      if (value === undefined && !isErased) continue
       const labelEnd = index + whole.length
       const rest = text.slice(labelEnd)
       const [opening = '', quote] = /^\$?(\\*["'`])/.exec(rest) ?? []
-      // The label has taken any spaces at the start of the value that are neither quoted nor escaped.
-      const spaces = whole.slice(whole.trimEnd().length)
-      const readings = new Set([
-        value,
-        value.trimStart(),
-        value.startsWith(spaces) ? value.slice(spaces.length) : value,
-        ...onOneLine(value),
-      ])
-      const length = variableLength(rest, readings, quote)
+      const length = value === undefined ? erasedLength(rest) : variableLength(rest, readingsOf(value, whole), quote)
       if (length === 0) continue
       if (labelEnd > from) shown += text.slice(from, labelEnd) + opening + mark
       from = Math.max(from, labelEnd + length)
@@ -144,18 +164,19 @@ export class HiddenFields {
 }
 
 interface Program {
+  readonly submitter?: string
   readonly options: { readonly env: Variables }
 }
 
 /** A stored program has no mark of its type, and is also an argument of steps and children, so its shape decides. */
-function isProgram(value: unknown): value is Program {
+export function isProgram(value: unknown): value is Program {
   if (typeof value !== 'object' || value === null) return false
   if (!('stopTimeoutMs' in value && 'file' in value && 'origin' in value && 'options' in value)) return false
   const env: unknown = Reflect.get(Object(value.options) as object, 'env')
   return typeof env === 'object' && env !== null
 }
 
-function withoutVariables(program: Program, mark: string): Program {
+export function withoutVariables(program: Program, mark: string = hiddenMark): Program {
   const env = Object.fromEntries(Object.keys(program.options.env).map((name) => [name, mark]))
   return { ...program, options: { ...program.options, env } }
 }
@@ -191,6 +212,18 @@ function unquotedLength(text: string, mayHaveSpaces: boolean): number {
     else if (']}'.includes(text.charAt(at)) && --depth === 0) return at + 1
   }
   return text.length
+}
+
+function erasedLength(text: string): number {
+  const { length } = text.split('\n', 1)[0] ?? ''
+  return length < secretCharactersMin ? 0 : length
+}
+
+/** @param labelText - has taken any spaces at the start of the value that are neither quoted nor escaped. */
+function readingsOf(value: string, labelText: string): Set<string> {
+  const spaces = labelText.slice(labelText.trimEnd().length)
+  const afterSpaces = value.startsWith(spaces) ? value.slice(spaces.length) : value
+  return new Set([value, value.trimStart(), afterSpaces, ...onOneLine(value)])
 }
 
 /** What an unquoted `echo $VALUE` prints, and what is left if line breaks are dropped or become spaces. */

@@ -6,6 +6,7 @@
 import process from 'node:process'
 import { Argument, Command, CommanderError, Help } from 'commander'
 import { hideInProcess } from '../admin/hiding.ts'
+import { personName } from '../os/user-name.ts'
 import { HiddenFields } from '../base/hidden-fields.ts'
 import { redactedNames } from './shell/hiding-options.ts'
 import { type SystemFolder, systemFolderOf } from '../node/local/mount-table.ts'
@@ -230,7 +231,7 @@ function commandLine(onEnd: (code: number) => void): Command {
     return command.action(async () => {
       const given = { ...program.opts(), ...command.parent?.opts(), ...command.opts() }
       const options: StandardOptions = { ...given, command: program.args[0] ?? name, program }
-      hideInProcess(new HiddenFields(given['reveal'] === true ? false : redactedNames(given)))
+      hideInProcess(new HiddenFields(given['reveal'] === true ? false : redactedNames(given)).forPerson(personName()))
       if (definition !== joinCommand) await chooseSystem(options)
       const run = async (all: StandardOptions): Promise<number> =>
         (await definition.run(all as never, ...(command.processedArgs as never[]))) ?? exitCode.ok

@@ -10,6 +10,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import process from 'node:process'
 import { checkOptionNames } from '../base/option-checks.ts'
 import { hiddenFields, whileHiding } from '../admin/hiding.ts'
+import { personName } from '../os/user-name.ts'
 import { HiddenFields } from '../base/hidden-fields.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { linkedSignal } from '../base/signal.ts'
@@ -284,7 +285,8 @@ class ConsoleServer {
     const ended = new AbortController()
     const timer = setTimeout(() => ended.abort(), queryMsMax).unref()
     try {
-      await whileHiding(await this.#hiddenFrom(visitor, parameters, input), async () =>
+      const hidden = await this.#hiddenFrom(visitor, parameters, input)
+      await whileHiding(hidden.forPerson(visitor.user ?? personName()), async () =>
         answer(response, 200, await operation.run(input as never, this.#whileAwaited(response, ended))),
       )
     } finally {

@@ -15,6 +15,10 @@ export interface People {
   /** Describes this process. */
   submitter(hasNamedFolder?: boolean): Submitter
   currentFolder(): string | undefined
+  /** Adds the variables that this process passes on to a program, apart from those in `Submitter`. */
+  variablesWith(given: Readonly<Record<string, string>>): Record<string, string>
+  /** The PATH of a program on this host. */
+  searchPathFor(submitted: string): string
   /** Calls `start` with what this host gives to the program's person. */
   start(start: Processes['start'], spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess>
   review(wanted: Inheritance): Promise<HostReview>
@@ -23,8 +27,6 @@ export interface People {
 /** What a local child would inherit. It is stored with a detached program. */
 export interface Inheritance {
   readonly umask?: number | undefined
-  /** For a review: whether the program's variables state its umask. */
-  readonly isUmaskSent?: boolean | undefined
   /** For a review: how many processors the submitter has restricted itself to, as with `taskset`. */
   readonly processors?: number | undefined
   readonly niceness?: number | undefined
@@ -38,6 +40,8 @@ export interface Submitter extends Inheritance {
   readonly person: string
   /** Its current folder, if it has named another working folder. */
   readonly folder?: string | undefined
+  /** Its PATH. */
+  readonly searchPath?: string | undefined
 }
 
 export const personCharactersMax = 128
@@ -177,6 +181,8 @@ export interface ProcessSpec {
   readonly executable?: ExecutableTerms
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
+  /** What `env` is added to. Default: all variables of the member. */
+  readonly baseEnv?: Readonly<Record<string, string>> | undefined
   readonly workingFolder?: string | undefined
   /** Whether it was submitted from its person's home on another host. It then works in its home, not in `workingFolder`. */
   readonly isInHome?: boolean | undefined

@@ -58,7 +58,13 @@ describe('a build', [slowWithFuse, slowWithEtcd].find(({ skip }) => skip !== fal
       ]
       const worker = spawn('unshare', [...hiding, process.execPath, pathOf('fixtures/worker.ts'), arch], {
         cwd: folder,
-        env: { ...process.env, CARDUMEN_HOME: home, CARDUMEN_FUSE: fuse, WORKER: name },
+        env: {
+          ...process.env,
+          CARDUMEN_HOME: home,
+          CARDUMEN_FUSE: fuse,
+          WORKER: name,
+          CARDUMEN_SHARED_VARIABLES: 'WORKER',
+        },
         stdio: ['pipe', 'pipe', 'inherit'],
       })
       stop = () => Promise.all([once(worker, 'exit'), new Promise((resolve) => worker.stdin.end(resolve))])

@@ -93,15 +93,10 @@ describe('colleagues on one host', () => {
     }
   })
 
-  it('a program inherits what a local child would, or its submitter is told', slow, async () => {
+  it('a program inherits what a local child would', slow, async () => {
     const settings = 'umask 077; ulimit -St 900; ulimit -Sf 800000; renice -n 19 $$ >/dev/null; export TZ=America/Lima'
     const probe = `sh -c 'umask; ulimit -t; ulimit -f; nice; echo $TZ'`
-    useHomes(undefined)
-    const told = await sandbox.shell(`${settings}; cardumen exec true <(:)`)
-    for (const word of ['umask', 'ulimit -t', 'niceness', 'TZ', '/dev/fd/']) assert.match(told.stderr, RegExp(word))
-    const kept = await sandbox.shell('umask 077; cardumen exec -E sh -c umask')
-    assert.deepEqual([kept.stdout, kept.stderr], ['0077\n', ''])
-    useHomes('people')
+    assert.match((await sandbox.shell('cardumen exec true <(:)')).stderr, /cannot inherit the descriptor/)
     const { stdout, stderr } = await sandbox.shell(`${settings}; ${probe} >&2; cardumen exec ${probe}`)
     assert.equal(stdout, stderr)
   })
@@ -172,21 +167,14 @@ it("what a program submits is its person's, and its daemon and mount have the ho
   await sandbox.run(['down'])
 })
 
-it('the files of --output follow a umask that is passed on', slow, async () => {
+it("the files of --output follow the submitter's umask", slow, async () => {
   await using sandbox = new Sandbox()
   await sandbox.json(['up', '-m', '1'])
   await using system = await join({ home: sandbox.home })
-  for (const [homes, flags, mode] of [
-    [undefined, '', 0o644],
-    [undefined, '-E', 0o600],
-    ['people', '', 0o600],
-  ] as const) {
-    storeHostSetting(system.stateFolder, 'multi-user', homes && `${sandbox.folder}/${homes}`)
-    await sandbox.shell(`umask 077; cardumen exec -d ${flags} --name out --output /out sh -c 'echo; echo >&2'`)
-    await system.runs.get('out').result()
-    for (const path of ['/out', '/out.err'])
-      assert.equal(permissionsOf((await system.files.stat(path)) as FileStat), mode)
-  }
+  await sandbox.shell(`umask 077; cardumen exec -d --name out --output /out sh -c 'echo; echo >&2'`)
+  await system.runs.get('out').result()
+  for (const path of ['/out', '/out.err'])
+    assert.equal(permissionsOf((await system.files.stat(path)) as FileStat), 0o600)
   assert.equal((await sandbox.run(['exec', '-d', '-e', 'CARDUMEN_UMASK=9', 'true'])).code, 2)
   await sandbox.run(['down'])
 })

@@ -11,7 +11,7 @@ describe('a sweep with failures', needsPostgres, () => {
   const stack = new AsyncDisposableStack()
   let a: Sandbox
   let engine: string
-  const envOf = (host: string) => ({ env: { CARDUMEN_ENGINE: engine, CARDUMEN_HOST_NAME: host, HOST: host } })
+  const envOf = (host: string) => ({ env: { CARDUMEN_ENGINE: engine, CARDUMEN_HOST_NAME: host } })
   const notes = (file: string): string[] => readFileSync(`${a.folder}/${file}`, 'utf8').trim().split('\n')
   const exec = (flags: string, script: string, code = 0) =>
     cardumen(`exec --folder / ${flags} sh -c`, code, `cd ${a.folder}; ${script}`)
@@ -34,7 +34,7 @@ describe('a sweep with failures', needsPostgres, () => {
   after(() => stack.disposeAsync())
 
   it('waits with its retries for the sound host, and names the other', async () => {
-    const script = '[ $HOST = a ] || { echo {} >> bad; exit 1; }; until [ -e gate ]; do sleep 0.2; done'
+    const script = '[ $CARDUMEN_HOST_NAME = a ] || { echo {} >> bad; exit 1; }; until [ -e gate ]; do sleep 0.2; done'
     await exec('-d --name night --retries 1 -n 8', script)
     await eventually(async () => assert.equal((await cardumen('ps night')).match(/ waiting /g)?.length, 3))
     writeFileSync(`${a.folder}/gate`, '')
@@ -48,7 +48,7 @@ describe('a sweep with failures', needsPostgres, () => {
   })
 
   it('changes the host also without a reservation, and when it is attached', async () => {
-    const script = 'echo $HOST >> $0; exit 3'
+    const script = 'echo $CARDUMEN_HOST_NAME >> $0; exit 3'
     await exec('-d --name plain --at-once 1 --retries 2 -n 1', script.replace('$0', 'plain'))
     await cardumen('wait plain', 3)
     await exec('--retries 2 -n 1', script.replace('$0', 'attached'), 3)
@@ -56,7 +56,10 @@ describe('a sweep with failures', needsPostgres, () => {
   })
 
   it('keeps --on, stops at --max-failures, and continues with a higher one', async () => {
-    await exec('-d --name few --on b --at-once 1 --retries 1 --max-failures 2 -n 9', 'echo "$HOST"{} >> few; exit 4')
+    await exec(
+      '-d --name few --on b --at-once 1 --retries 1 --max-failures 2 -n 9',
+      'echo "$CARDUMEN_HOST_NAME"{} >> few; exit 4',
+    )
     assert.match(await cardumen('wait few', 4), /0 of 9 done, 2 failed.*stopped at --max-failures 2/)
     await cardumen('retry few --max-failures 3 --retries 0 --wait', 4)
     assert.equal(notes('few').join(' '), 'b1 b1 b2 b2 b1 b2 b3')

@@ -21,6 +21,12 @@ describe('a detached program among colleagues', () => {
     return stdout
   }
 
+  const asBen = async (...lines: string[]): Promise<string[]> => {
+    const outputs: string[] = []
+    for (const line of lines) outputs.push((await box.run(line.split(' '), { env: { CARDUMEN_PERSON: 'ben' } })).stdout)
+    return outputs
+  }
+
   before(async () => {
     box = new Sandbox()
     await cardumen('up --members 1 --cores 2')
@@ -40,7 +46,6 @@ describe('a detached program among colleagues', () => {
   after(() => box[Symbol.asyncDispose]())
 
   it('hides its variables, as do a sweep, its item and their place in the queue', async () => {
-    assert.match(await cardumen('logs fit'), /STRIPE=\[hidden\] N=4/)
     const { rows } = await served.ask('workRuns', { filter: {} })
     assert.equal(rows.length, 4)
     for (const { key } of rows) {
@@ -52,17 +57,19 @@ describe('a detached program among colleagues', () => {
         await served.ask('workRunLog', { key }),
         await systemFiles(system)['runs']?.read(key),
         await cardumen(`work runs ${key}`),
-        await cardumen(`work runs ${key} --logs`),
+        ...(await asBen(`work runs ${key} --logs`, `work runs ${key} --json`, `work runs ${key} --reveal`)),
       ]
       assert.ok(!JSON.stringify(shown).includes(secret), key)
     }
     assert.equal((await served.ask('workRuns', { filter: { text: secret } })).total, 0)
   })
 
-  it('shows its variables on request', async () => {
+  it('shows its variables to its person on request', async () => {
     for (const line of ['work runs fit --json', 'work runs fit --reveal', 'logs fit --reveal', 'logs fit --json'])
       assert.ok((await cardumen(line)).includes(secret), line)
-    assert.ok(JSON.stringify(await system.runs.get('fit').describe()).includes(secret))
+    for (const text of await asBen('work runs fit --logs --reveal', 'work runs fit --logs --json'))
+      assert.match(text, /STRIPE=\[hidden\] N=4/)
+    assert.ok(!JSON.stringify(await system.runs.get('fit').describe()).includes(secret))
   })
 
   it('appears with its person, host, needs and output, in both languages', withBrowser, async () => {

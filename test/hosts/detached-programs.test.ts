@@ -28,7 +28,9 @@ describe('a detached program', slowWithEtcd.skip === false ? slowWithFuse : slow
   let b: Machine
   let c: Machine
   let system: System
-  const envOf = (host: Machine) => ({ env: { HOST: host.name, ...(host === c && { CARDUMEN_FUSE: 'no' }) } })
+  const envOf = (host: Machine) => ({
+    env: { HOST: host.name, CARDUMEN_SHARED_VARIABLES: 'HOST', ...(host === c && { CARDUMEN_FUSE: 'no' }) },
+  })
   const up = (host: Machine) => host.output(['up', '--members', '1'], envOf(host))
   const notesOf = async (name: string) => (await system.files.text(`/${name}/notes`)).trim().replaceAll('\n', ' ')
   const untilGone = (pid: number) => eventually(() => assert.ok(!existsSync(`/proc/${pid}/fd/1`)))

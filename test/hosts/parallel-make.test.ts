@@ -50,7 +50,9 @@ describe('three hosts', slowWithEtcd, () => {
       [c, { CARDUMEN_ACCEPT_CODE: 'no' }],
     ] as const) {
       await host.output(['down'])
-      await host.output(['up', '--members', '1'], { env: { ...env, HOST: host.name } })
+      await host.output(['up', '--members', '1'], {
+        env: { ...env, HOST: host.name, CARDUMEN_SHARED_VARIABLES: 'HOST' },
+      })
     }
     system = await join({ home: a.home, leaseTtlMs: 120_000 })
     a.use(system)

@@ -4,7 +4,8 @@
  */
 import { spawnSync } from 'node:child_process'
 import { pathToFileURL } from 'node:url'
-import { resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { delimiter, join, resolve } from 'node:path'
 import process from 'node:process'
 import { Readable } from 'node:stream'
 import { usageError } from '../../admin/errors.ts'
@@ -18,7 +19,6 @@ import type { ExecOptions, RemoteProgram } from '../../services/compute/client.t
 import type { System } from '../../services/system.ts'
 import { onInterruption } from '../shell/interruption.ts'
 import { envOption, forward, passOutputs, reportedCode, SignalRelay } from './attached-program.ts'
-import { callerVariables, storedProgramNamed } from './caller-variables.ts'
 import { execDetached, ownProgram } from './detached.ts'
 import { warnOfIgnored } from './ignored.ts'
 import { warnOfInheritance } from './inheritance-warnings.ts'
@@ -36,7 +36,7 @@ import {
   wholeNumber,
 } from '../shell/command.ts'
 import { joinAs } from '../shell/joined.ts'
-import { columnsDefault, note } from '../shell/terminal.ts'
+import { columnsDefault } from '../shell/terminal.ts'
 
 const atOnceDefault = 32
 const atOnceMax = 256
@@ -50,14 +50,14 @@ export const execCommand = defineCommand({
   name: 'exec',
   summary: 'run any executable on the host that suits best',
   description:
-    'Runs an executable, without a shell, on the most suitable host that has it, in the current folder.\nInput, output, signals and the exit code are passed on. Options after FILE belong to the executable.\nWith --detach it outlives this terminal, and starts again on another host if its own leaves or dies. No memory moves: it resumes from its own checkpoint.',
+    'Runs an executable, without a shell, on the most suitable host that has it, in the current folder and with your variables.\nInput, output, signals and the exit code are passed on. Options after FILE belong to the executable.\nWith --detach it outlives this terminal, and starts again on another host if its own leaves or dies. No memory moves: it resumes from its own checkpoint.',
   inputs: [
     argument('<file>', 'a name in the PATH of the host, or a path'),
     argument('[args...]', 'its arguments'),
     option('--on <host>', 'run it on this host or member'),
     option('--arch <name>', 'run it on a host with this architecture, such as x64 or arm64'),
     envOption,
-    option('-E, --keep-env', 'give it your umask and your variables, except those that describe a host'),
+    option('-E, --keep-env', 'changes nothing: it always gets your umask and your variables'),
     option('--folder <path>', 'its working folder (default: the current one)'),
     systemFolderOption,
     option('-t, --terminal', 'give it a terminal, for an interactive program'),
@@ -141,7 +141,6 @@ export const execCommand = defineCommand({
       on,
       arch,
       env: {
-        ...(options.keepEnv && Object.fromEntries(callerVariables())),
         ...(options.terminal && { TERM: process.env['TERM'] ?? 'dumb' }),
         ...env,
       },
@@ -154,7 +153,7 @@ export const execCommand = defineCommand({
       timeoutMs: options.timeout,
       memoryMegabytesMax: options.memory,
     }
-    warnOfOtherProgram(file, common)
+    refuseOtherProgram(file, common)
     await using system = await joinHere(options, options.folder)
     const reviews = await warnOfInheritance(system, args, common)
     await warnOfIgnored(system, { ...common, file, args, items, gang, reviews }, options)
@@ -196,14 +195,16 @@ export const execCommand = defineCommand({
   },
 })
 
-/** A host finds a stored program by its name only with the caller's PATH, and in a folder of the system. */
-function warnOfOtherProgram(file: string, { env, systemFolder, workingFolder = '.' }: ExecOptions): void {
-  const stored = storedProgramNamed(file)
-  if (stored === undefined) return
-  const hasFiles = (systemFolder ?? systemFolderOf(workingFolder)) !== undefined
-  const missing = [...(env?.['PATH'] === undefined ? ['-E'] : []), ...(hasFiles ? [] : ['--in FOLDER'])]
-  if (missing.length > 0)
-    note(visible(`Here "${file}" is ${stored}, but a host runs its own. To run yours, add ${missing.join(' and ')}.`))
+/** A name may mean a stored program, as after the activation of a venv. A host finds that only in a folder of the system. */
+function refuseOtherProgram(file: string, { env, systemFolder, workingFolder = '.' }: ExecOptions): void {
+  if (file.includes('/') || (systemFolder ?? systemFolderOf(workingFolder)) !== undefined) return
+  const searchPath = env?.['PATH'] ?? process.env['PATH'] ?? ''
+  const folder = searchPath.split(delimiter).find((each) => each !== '' && existsSync(join(each, file)))
+  if (folder === undefined || systemFolderOf(folder) === undefined) return
+  throw usageError(
+    visible(`Here "${file}" is ${join(folder, file)}, which a host finds only from a folder of the system.`),
+    'Change to such a folder, or add --in FOLDER.',
+  )
 }
 
 /** In a mount, the default system is the one that it shows. */

@@ -1,4 +1,5 @@
 /** Tells a submitter what a local child would inherit and the program will not, where that can harm. */
+import { usageError } from '../../admin/errors.ts'
 import { someOf } from '../../admin/units.ts'
 import { visible } from '../../base/safe-text.ts'
 import { ownAffinity, ownSubmitter, statedUmask } from '../../os/inherited-state.ts'
@@ -11,16 +12,15 @@ import { note } from '../shell/terminal.ts'
 export async function warnOfInheritance(
   system: System,
   args: readonly string[],
-  { on, env = {}, priority }: Pick<ExecOptions, 'on' | 'env' | 'priority'>,
+  { on, env = {} }: Pick<ExecOptions, 'on' | 'env'>,
 ): ReturnType<typeof reviewsOf> {
-  warnOfDescriptors(args)
-  const { umask, limits, niceness, locale = {} } = ownSubmitter()
+  refuseDescriptors(args)
+  // A host would refuse a wrong value too, but a queued program only when its turn has come.
+  statedUmask(env)
+  const { limits, locale = {} } = ownSubmitter()
   const wanted = {
-    umask,
-    isUmaskSent: statedUmask(env) !== undefined,
     limits,
     processors: ownAffinity(),
-    niceness: priority === undefined ? niceness : undefined,
     locale: Object.fromEntries(Object.entries(locale).filter(([name]) => !(name in env))),
   }
   const reviews = await reviewsOf(system, wanted, on)
@@ -32,10 +32,13 @@ export async function warnOfInheritance(
 }
 
 /** A shell turns `<(command)` into such a path. */
-function warnOfDescriptors(args: readonly string[]): void {
+function refuseDescriptors(args: readonly string[]): void {
   for (const argument of args) {
     const [, path, number] = /^(?:[\w-]+=)?(\/(?:dev|proc\/self)\/fd\/(\d+))$/.exec(argument) ?? []
     if (path !== undefined && Number(number) > 2)
-      note(`The program does not inherit the descriptor ${path}. Use a file, or move the redirection into "bash -c".`)
+      throw usageError(
+        `The program cannot inherit the descriptor ${path}.`,
+        'Use a file, or move the redirection into "bash -c".',
+      )
   }
 }

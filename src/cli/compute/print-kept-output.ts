@@ -1,6 +1,7 @@
 /** `cardumen logs --raw` for a detached program: the bytes that it has printed, each on the stream that it has used. */
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
+import { hiddenInLogOf } from '../../admin/program-variables.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import {
   bytesOf,
@@ -21,6 +22,8 @@ const lookAgainMs = 500
 const streamNames: readonly StreamName[] = ['stdout', 'stderr']
 const lineFeed = 10
 
+type Reader = (segment: NonNullable<OutputRow[StreamName]>) => Promise<Uint8Array>
+
 interface Options extends LogOptions {
   readonly rank?: number
   readonly start?: number
@@ -36,6 +39,7 @@ export async function printKeptOutput(system: System, key: string, options: Opti
   }
   const { engine, clock } = system.internals.member
   const run = { key, startedAtMs: detached.startedMs }
+  const read = await readerFor(system, detached)
   const lastKeys = new Map<string, string>()
   async function* newRows(starts: readonly PrintedStart[]): AsyncGenerator<OutputRow> {
     for (const start of starts)
@@ -48,8 +52,8 @@ export async function printKeptOutput(system: System, key: string, options: Opti
   let isLast = detached.hasEnded || options.follow !== true
   for (;;) {
     const starts = chosenStarts(await printedStartsOf(engine, run), options)
-    if (tail !== Infinity) await printLastLines(system, await Array.fromAsync(newRows(starts)), tail)
-    else for await (const row of newRows(starts)) await printRow(system, row)
+    if (tail !== Infinity) await printLastLines(read, await Array.fromAsync(newRows(starts)), tail)
+    else for await (const row of newRows(starts)) await printRow(read, row)
     tail = Infinity
     if (isLast) {
       noteStarts(starts, options)
@@ -68,6 +72,18 @@ function isAnswerable({ name, program, sweep }: Detached, { since, step, redact,
   return false
 }
 
+/** A colleague does not get the variables that the program has printed. */
+async function readerFor(system: System, { program }: Detached): Promise<Reader> {
+  if (!isColleague(personOf(program))) return (segment) => bytesOf(system.files, segment)
+  const hidden = await hiddenInLogOf(system, program)
+  return async (segment) => {
+    const bytes = await bytesOf(system.files, segment)
+    const text = new TextDecoder().decode(bytes)
+    const shown = hidden.inText(text)
+    return shown === text ? bytes : Buffer.from(shown)
+  }
+}
+
 function chosenStarts(all: readonly PrintedStart[], { rank, start }: Options): PrintedStart[] {
   const wanted = all.filter((each) => each.rank === (rank ?? each.rank))
   if (start === undefined) return wanted
@@ -80,21 +96,21 @@ function noteStarts(starts: readonly PrintedStart[], { start }: Options): void {
   if (count === 0 && start !== undefined) note(`Fewer than ${start} starts have printed anything.`)
 }
 
-async function printRow(system: System, row: OutputRow): Promise<void> {
+async function printRow(read: Reader, row: OutputRow): Promise<void> {
   for (const name of streamNames) {
     const segment = row[name]
-    if (segment !== undefined) await write(name, await bytesOf(system.files, segment))
+    if (segment !== undefined) await write(name, await read(segment))
   }
 }
 
 /** Counts the lines of each stream by itself, and reads only the rows that it needs. */
-async function printLastLines(system: System, rows: readonly OutputRow[], count: number): Promise<void> {
+async function printLastLines(read: Reader, rows: readonly OutputRow[], count: number): Promise<void> {
   for (const name of streamNames) {
     const pieces: Uint8Array[] = []
     let missing = count
     for (const segment of rows.flatMap((row) => row[name] ?? []).toReversed()) {
       if (missing === 0) break
-      const bytes = await bytesOf(system.files, segment)
+      const bytes = await read(segment)
       // The last byte belongs to the last line, whatever it is.
       let from = pieces.length === 0 ? bytes.length - 1 : bytes.length
       for (; from > 0; from--) if (bytes[from - 1] === lineFeed && --missing === 0) break

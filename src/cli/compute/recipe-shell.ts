@@ -20,7 +20,7 @@ import { ownSubmitter } from '../../os/inherited-state.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { openSocketFolder, socketPath } from '../../os/socket-folder.ts'
 import { spawnDetached } from '../../os/spawn-detached.ts'
-import { callerVariables } from './caller-variables.ts'
+import { portableVariables } from '../../os/submitted-variables.ts'
 import { ownNode } from '../../os/own-node.ts'
 
 /** The first line to the placer. Each further one is the name of a signal. */
@@ -80,7 +80,7 @@ export async function runRecipe(args: readonly string[]): Promise<number> {
     const buildId = (process.env[buildVariable] ||= String(process.ppid))
     // A nested make shares its parent's job slots, and places its own recipes.
     if (startsMake.test(args.at(-1) ?? '')) return await runHere(args)
-    const env = Object.fromEntries(callerVariables().map(([name, value]) => [name, withHostShell(value)]))
+    const env = Object.fromEntries(portableVariables().map(([name, value]) => [name, withHostShell(value)]))
     if (env['MAKEFLAGS'] !== undefined) env['MAKEFLAGS'] = env['MAKEFLAGS'].replace(/ --jobserver-\w+=\S+/g, '')
     const recipe = { args: args.map(withHostShell), env, workingFolder, copyFolder, buildId }
     for (let count = 1; ; count++) {

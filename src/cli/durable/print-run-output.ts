@@ -1,6 +1,6 @@
 /** Prints the events of a run, and its log. */
-import { hiddenFields, hideInProcess } from '../../admin/hiding.ts'
-import { hiddenInLogOf } from '../../admin/running-programs.ts'
+import { hiddenFields } from '../../admin/hiding.ts'
+import { hiddenInLogOf, programOfRun } from '../../admin/program-variables.ts'
 import { oneLine, safeLine } from '../../base/safe-text.ts'
 import { plain } from '../../node/local/plain-value.ts'
 import { isOfStep } from '../../platform/run-output.ts'
@@ -31,12 +31,17 @@ export async function printEvents(run: RunHandle, { after, follow, json }: Optio
 }
 
 export async function printLog(system: System, run: RunHandle, options: Options): Promise<void> {
-  hideInProcess(await hiddenInLogOf(system, run.key))
+  const program = await programOfRun(system, run.key)
+  const hidden = hiddenFields().isFor(program?.submitter) ? undefined : await hiddenInLogOf(system, program)
   const { after, step: wanted } = options
   const otherSteps = new Set<string>()
   const { instance: base = 0 } = await run.describe({ stepsLimit: 0 })
   const log: Log<LogLine> = {
-    read: (range) => run.logs({ after, ...range }),
+    // A colleague's variables are hidden here, since JSON is printed as it is read.
+    async *read(range) {
+      for await (const line of run.logs({ after, ...range }))
+        yield { ...line, text: hidden?.inText(line.text) ?? line.text }
+    },
     start: Number(after ?? 0) || base,
     base,
     isWanted({ step }) {

@@ -1,4 +1,5 @@
 /** `cardumen work runs`: lists the runs of durable functions, shows one with its steps, and retries, cancels or purges them. */
+import { revealedVariables, withOwnVariables } from '../../admin/program-variables.ts'
 import { attempt } from '../../base/thrown.ts'
 import { InvalidArgumentError } from 'commander'
 import { ProgressBar } from '../shell/progress-bar.ts'
@@ -176,7 +177,18 @@ export const runsCommand = defineCommand({
     await using system = await joinUnlessFull(options)
     if (system === undefined) return await readWhileFull(options, key)
     if (key === undefined) return await list(finderOf(system, options), options)
-    await show((range) => system.runs.get(key).describe(range), options)
+    await show(async (range) => {
+      const run = await system.runs.get(key).describe(range)
+      const continued = run.continued && {
+        ...run.continued,
+        input: await withOwnVariables(system, run.continued.input),
+      }
+      return {
+        ...run,
+        input: await withOwnVariables(system, run.input),
+        ...(continued && { continued }),
+      } as RunDescription
+    }, options)
   },
 })
 
@@ -521,6 +533,7 @@ async function show(
   if (run.refusedMessages !== undefined)
     facts.push(['refused', `${run.refusedMessages.count}, last: ${run.refusedMessages.lastReason}`])
   for (const { name, value } of run.messages) facts.push(['unread', `${name} ${valueText(value)}`])
+  for (const text of revealedVariables(run.input)) facts.push(['variable', text])
   printFacts(facts)
   if (run.steps.length > 0) print(`\n${tableOf(stepColumns, run.steps)}`)
   let stepsAfter = run.stepsCursor

@@ -20,6 +20,7 @@ import { writePrivateFile } from '../../node/local/private-file.ts'
 import {
   defaultSystem,
   engineVariable,
+  programLoginPath,
   enrolmentFolderOf,
   hasState,
   hostNameVariable,
@@ -153,6 +154,7 @@ export async function leavePostgres(stateFolder: string): Promise<string> {
   rmSync(rememberedPath(home))
   rmSync(pooledMarkPath(stateFolder), { force: true })
   rmSync(renewalPath(stateFolder), { force: true })
+  rmSync(programLoginPath(stateFolder), { force: true })
   return hostIdentityOf(stateFolder).name
 }
 

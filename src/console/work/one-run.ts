@@ -1,6 +1,6 @@
 /** One run for the view Work: its values, its timeline, its log and its events. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { hiddenInLogOf } from '../../admin/running-programs.ts'
+import { hiddenInLogOf, programOfRun, withOwnVariables } from '../../admin/program-variables.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
 import { linesBetween, weightOf } from '../../base/counted-lines.ts'
@@ -76,7 +76,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
           problem: problemText(problem),
           canRunNow: isDelayed(run.row) || (state.kind === 'waiting' && rest.retrying !== undefined),
           work: workNameOf(run.row.module),
-          input: longText(input),
+          input: longText(await withOwnVariables(system, input)),
           carried: longText(carried),
           progress: longText(progress),
           result: longText(result),
@@ -100,7 +100,12 @@ export function oneRunOperations({ system }: ConsoleContext) {
     ),
 
     workRunValue: query(valueInput, async (choice) =>
-      wholeText(await wholeValueOf(member.engine, contents, { ...choice, key: runs.get(choice.key).key })),
+      wholeText(
+        await withOwnVariables(
+          system,
+          await wholeValueOf(member.engine, contents, { ...choice, key: runs.get(choice.key).key }),
+        ),
+      ),
     ),
 
     /** The last lines; `omitted` counts all that were printed before them, or for a step those in the kept log. */
@@ -109,7 +114,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
         const all: LogLine[] = []
         for await (const line of run.logs({ signal, colours: true }))
           if (step === undefined || line.step === step) all.push(line)
-        const hidden = await hiddenInLogOf(system, run.key)
+        const hidden = await hiddenInLogOf(system, await programOfRun(system, run.key))
         const lines = all.splice(-linesMax).map((line) => ({ ...line, text: hidden.inText(line.text) }))
         if (step !== undefined || lines[0] === undefined)
           return { lines, omitted: all.reduce((sum, line) => sum + weightOf(line), 0) }

@@ -13,7 +13,13 @@ import { pathToFileURL } from 'node:url'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { errorOf } from '../engine-thread.ts'
-import { type CopyOptions, revisionAfterLoss, type Snapshot, throwIfCopyCancelled } from '../engine-snapshot.ts'
+import {
+  type CopyOptions,
+  revisionAfterLoss,
+  type Snapshot,
+  type SnapshotRow,
+  throwIfCopyCancelled,
+} from '../engine-snapshot.ts'
 import type { Moved } from '../engine-transfer.ts'
 import { checkSeal, seal } from './backup-seal.ts'
 import { openWaitMsDefault } from './sqlite-bounds.ts'
@@ -42,6 +48,8 @@ export interface Restored {
 }
 
 export interface BackupOptions extends CopyOptions {
+  /** The rows below this prefix keep only their keys. */
+  readonly secretPrefix?: string
   /** Adds to the copy before it is checked and gets its name. */
   readonly complete?: (partial: string) => Promise<void>
 }
@@ -78,16 +86,18 @@ export async function backUpState(folder: string, file: string, options: BackupO
   using source = await opened(files)
   return await writeBackup(files.database, file, options, async (partial) => {
     await copy(source.database, partial, options)
-    dropDeleted(partial)
+    dropDeleted(partial, options)
   })
 }
 
 /** Deleted values are still in the log of changes, in the endings of queues, and in unused parts of pages. */
-function dropDeleted(path: string): void {
+function dropDeleted(path: string, { secretPrefix }: BackupOptions): void {
   using database = openDurably(path)
   database.exec(`PRAGMA journal_mode = DELETE; DELETE FROM changes;
     UPDATE counters SET compacted_revision = revision, compacted_sequence = sequence, log_bytes = 0;
     PRAGMA user_version = ${formatOf(database)}; PRAGMA auto_vacuum = INCREMENTAL`)
+  if (secretPrefix !== undefined)
+    database.prepare("UPDATE kv SET value = x'' WHERE key GLOB ? || '*'").run(secretPrefix)
   if (hasRunTables(database)) database.exec('DELETE FROM run_endings; DELETE FROM run_followed_queues')
   // A plain VACUUM would need room in the temporary folder.
   const rewritten = partialOf(path)
@@ -103,7 +113,12 @@ function dropDeleted(path: string): void {
 
 /** Like `backUpState`, for the state of another engine. */
 export function backUpSnapshot(snapshot: Snapshot, file: string, options: BackupOptions): Promise<BackedUp> {
-  return writeBackup(file, file, options, (partial) => writeSnapshot(snapshot, partial, options))
+  const { secretPrefix } = options
+  async function* rows(prefix?: string, after?: string): AsyncGenerator<SnapshotRow, void> {
+    for await (const row of snapshot.rows(prefix, after))
+      yield secretPrefix !== undefined && row.key.startsWith(secretPrefix) ? { ...row, value: new Uint8Array(0) } : row
+  }
+  return writeBackup(file, file, options, (partial) => writeSnapshot({ ...snapshot, rows }, partial, options))
 }
 
 async function writeBackup(

@@ -36,7 +36,7 @@ export function runsOf(database: DatabaseSync): RunSnapshot | undefined {
 }
 
 /** A snapshot without the run store. */
-function rowsOf(database: DatabaseSync): Snapshot {
+export function rowsOf(database: DatabaseSync): Snapshot {
   return {
     ...countersOf(database),
     format: formatOf(database),

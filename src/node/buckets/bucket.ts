@@ -4,6 +4,7 @@ import { plainView } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { attempt } from '../../base/thrown.ts'
+import { bucketLoginOf } from '../../os/host-login.ts'
 import type { ObjectStore } from '../../platform/object-store.ts'
 import { type BucketAddress, parseBucketAddress } from './bucket-address.ts'
 import { type Credentials, type CredentialSource, credentialsFrom } from './bucket-credentials.ts'
@@ -47,7 +48,7 @@ export class Bucket implements ObjectStore {
   readonly #closed: Signal | undefined
 
   /** @param closed - cancels all requests. @throws CardumenError `option-invalid`. */
-  constructor(address: string, closed?: Signal, variables: NodeJS.ProcessEnv = process.env) {
+  constructor(address: string, closed?: Signal, variables: NodeJS.ProcessEnv = bucketLoginOf(process.env)) {
     this.#address = parseBucketAddress(address, variables)
     this.name = this.#address.name
     this.#credentials = credentialsFrom(variables, this.#address.region, closed)

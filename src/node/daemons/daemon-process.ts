@@ -15,6 +15,7 @@ import { compileCacheFolder } from '../../os/compile-cache.ts'
 import { treeVariable } from '../../os/process-tree.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { spawnDetached } from '../../os/spawn-detached.ts'
+import { sharedNamesOf, sharedNamesVariable } from '../../os/submitted-variables.ts'
 import { leaveRemovedFolder } from '../../os/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import {
@@ -151,5 +152,11 @@ function openLog(path: string): number {
 
 function daemonEnvironment(variables: MemberEnvironment['variables']): NodeJS.ProcessEnv {
   const own = Object.entries({ ...variables, ...process.env }).filter(([name]) => isPassedOn(name))
-  return { NODE_COMPILE_CACHE: compileCacheFolder(), ...Object.fromEntries(own) }
+  // The variables of --env-file are meant for the host's programs too, unlike those of this shell.
+  const shared = new Set([...sharedNamesOf({ ...variables, ...process.env }), ...Object.keys(variables)])
+  return {
+    NODE_COMPILE_CACHE: compileCacheFolder(),
+    ...Object.fromEntries(own),
+    ...(shared.size > 0 && { [sharedNamesVariable]: [...shared].join() }),
+  }
 }

@@ -11,7 +11,6 @@ import { programIdVariable } from '../../platform/processes.ts'
 import type { RemoteProgram } from '../../services/compute/client.ts'
 import { TimeSlices } from '../../services/pool/client.ts'
 import type { System } from '../../services/system.ts'
-import { homesOf } from '../local/host-settings.ts'
 import { programIdOf } from '../programs/program-id.ts'
 import { Delays } from './delays.ts'
 import {
@@ -27,7 +26,14 @@ import {
   supervisorName,
   SupervisorService,
 } from '../../services/detached/interface.ts'
-import { currentCapabilities, reissuedOf, ReplacedRootError } from '../../services/detached/client.ts'
+import {
+  currentCapabilities,
+  ErasedVariablesError,
+  eraseOldSubmissions,
+  reissuedOf,
+  ReplacedRootError,
+  withVariables,
+} from '../../services/detached/client.ts'
 import { deleteOutputOfDeletedRuns, KeptOutput } from './kept-output.ts'
 import { OutputFile, type OutputTarget } from './output-file.ts'
 import { outputPathOf } from './output-pattern.ts'
@@ -50,7 +56,7 @@ const pollsAtOnce = 1_024
 /** How long a stopped attempt waits for unavailable files, beyond its time to stop. */
 const lastOutputMs = 30_000
 /** The first cleanup comes early, since a daemon on a laptop may not live for an hour. */
-const outputCleanup = { firstMs: 300_000, everyMs: 3_600_000 }
+const cleanup = { firstMs: 300_000, everyMs: 3_600_000 }
 
 export async function offerSupervision(system: System): Promise<void> {
   const { member } = system.internals
@@ -102,17 +108,30 @@ export async function offerSupervision(system: System): Promise<void> {
   await member.serve(SupervisorService, { poll, stop, launches, offer, running }, { isAuxiliary: true, onClosing })
   const options = { name: supervisorName, isAuxiliary: true, closesLast: true, concurrency: pollsAtOnce }
   await member.serve(SupervisorService, { poll, stop, launches, offer, running }, options)
-  scheduleOutputCleanup(system, outputCleanup.firstMs)
+  scheduleCleanup(system, cleanup.firstMs)
+  // The system may have been down for longer than variables are kept.
+  if (isFirstSupervisor(system)) eraseOld(system)
+}
+
+function isFirstSupervisor({ internals: { member } }: System): boolean {
+  return member.servers(supervisorName).every(({ address }) => address >= member.address)
+}
+
+function eraseOld(system: System): void {
+  eraseOldSubmissions(system).catch(
+    reportAs(system.internals.member, 'erase the variables of ended programs', anyOutage),
+  )
 }
 
 /** Only the first supervisor does the work. Two at once would do no harm. */
-function scheduleOutputCleanup(system: System, delayMs: number): void {
+function scheduleCleanup(system: System, delayMs: number): void {
   const { member } = system.internals
   const onDue = (): void => {
     if (member.isClosing || member.endError !== undefined) return
-    scheduleOutputCleanup(system, outputCleanup.everyMs)
-    if (member.servers(supervisorName).some(({ address }) => address < member.address)) return
+    scheduleCleanup(system, cleanup.everyMs)
+    if (!isFirstSupervisor(system)) return
     deleteOutputOfDeletedRuns(member.engine).catch(reportAs(member, 'delete the output of deleted programs', anyOutage))
+    eraseOld(system)
   }
   member.clock.after(delayMs, onDue, { background: true })
 }
@@ -128,9 +147,9 @@ function withId(program: Program, systemId: string, { key, startedAtMs }: PollRe
   return { ...program, options: { ...program.options, env: { [programIdVariable]: id, ...program.options.env } } }
 }
 
-/** The mode that a redirection in the program would give a file, if it gets its submitter's umask. */
-function outputModeOf(stateFolder: string, { options, origin }: Program): number | undefined {
-  const umask = statedUmask(options.env) ?? (homesOf(stateFolder) && origin.submitter?.umask)
+/** The mode that a redirection in the program would give a file. */
+function outputModeOf({ options, origin }: Program): number | undefined {
+  const umask = statedUmask(options.env) ?? origin.submitter?.umask
   return umask === undefined ? undefined : 0o666 & ~umask
 }
 
@@ -205,7 +224,8 @@ class Attempt {
       const kept = program.keepsOutput && new KeptOutput(engine, target, { run, attempt }, rank)
       const interruption = this.#interruption()
       if (interruption !== undefined) return interruption
-      running = await delays.start(() => mpi.start(attempt, program, warn), isWanted)
+      const asSubmitted = (): Promise<Program> => withVariables(this.#system.internals.member.engine, program)
+      running = await delays.start(async () => await mpi.start(attempt, await asSubmitted(), warn), isWanted)
       this.#usage = running.usage().catch(() => undefined)
       void this.#endWhenStopped(running, program.stopTimeoutMs)
       if (program.gang?.isSliced === true && !this.#isStopping) slices.add(attempt, running)
@@ -223,7 +243,7 @@ class Attempt {
       return this.#interruption() ?? { kind: 'exited', status }
     } catch (error) {
       const reason = messageOf(error)
-      if (error instanceof ReplacedRootError) {
+      if (error instanceof ReplacedRootError || error instanceof ErasedVariablesError) {
         this.#add({ level: 'error', text: reason })
         return { kind: 'exited', status: { code: cannotExecuteCode, signal: undefined } }
       }
@@ -250,7 +270,7 @@ class Attempt {
     const target: OutputTarget = {
       ...common,
       files: this.#system.files.at(root).withoutHashing(),
-      mode: outputModeOf(this.#system.stateFolder, program),
+      mode: outputModeOf(program),
     }
     const path = outputPathOf(program, program.output)
     const [stdout, stderr] = [new OutputFile(target, path), new OutputFile(target, `${path}.err`)]

@@ -21,6 +21,8 @@ import type { MountOptions } from '../mount/mount.ts'
 import type { PostgresEngine } from '../../engines/postgres/postgres-engine.ts'
 import { usableThreads } from '../../os/container.ts'
 import { ownSubmitter } from '../../os/inherited-state.ts'
+import { loginFileVariable } from '../../os/host-login.ts'
+import { submittedVariables, variablesForPrograms, withHostSearchPath } from '../../os/submitted-variables.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { isRemoved } from '../../os/own-node.ts'
 
@@ -46,9 +48,13 @@ export function hostEnvironment(
     people: {
       submitter: (hasNamedFolder) => ({
         ...ownSubmitter(),
+        searchPath: process.env['PATH'] || undefined,
         ...(hasNamedFolder === true && { folder: currentFolder() }),
       }),
       currentFolder,
+      // A kept service inherits from its host instead.
+      variablesWith: (given) => (copyVariable in given ? given : { ...submittedVariables(), ...given }),
+      searchPathFor: withHostSearchPath,
       start: async (...call) =>
         (await import('../working-folders/start-for-person.ts')).startForPerson(stateFolder, ...call),
       review: async (wanted) => (await import('../working-folders/start-for-person.ts')).reviewOf(stateFolder, wanted),
@@ -112,12 +118,19 @@ export function processesOf(
           ? await (await import('../hosts/postgres-login.ts')).loginOfProgram(address, password)
           : undefined
       const pooler = isPostgres && isConfinedProgram && (await poolerVariablesFor(engine as PostgresEngine))
-      if (isConfinedProgram) nodeArguments.push(...(login?.files ?? []).map((path) => `--allow-fs-read=${path}`))
-      const env = { ...login?.variables, ...spec.env, ...(!hasChosenSystem && joinVariables), ...pooler }
+      // A kept service belongs to the host's account, and has all of its variables.
+      const baseEnv = isKeptService ? undefined : variablesForPrograms()
+      const postgres = isPostgres ? { url: address, variables: login?.variables } : undefined
+      const stored =
+        baseEnv && (await (await import('./program-login.ts')).storeProgramLogin(stateFolder, engine, postgres))
+      const readable = [...(login?.files ?? []), stored?.[loginFileVariable] ?? []].flat()
+      if (isConfinedProgram) nodeArguments.push(...readable.map((path) => `--allow-fs-read=${path}`))
+      const own = !hasChosenSystem && { ...joinVariables, ...stored }
+      const env = { ...(isKeptService && login?.variables), ...spec.env, ...own, ...pooler }
       // A kept service cannot reserve a card, and uses those of its own settings.
       if (!isKeptService)
         Object.assign(env, (await import('../detached/pool/host-capacity.ts')).hiddenCardsFor(stateFolder, env))
-      const joining = { ...spec, nodeArguments, env, isKilledAtOnce: isKeptService }
+      const joining = { ...spec, nodeArguments, env, baseEnv, isKilledAtOnce: isKeptService }
       if (!isConfinedProgram) return await childProcesses.start(joining, events)
       return await startWithSyncRelay(new ContentFolder(stateFolder, engine.systemId).path, joining, events)
     },

@@ -242,11 +242,20 @@ function canHoldState(project: string): boolean {
   return isWritable(existsSync(home) ? home : project)
 }
 
+/** The result selects the same state folder. */
+export function withoutPasswords(url: string): string {
+  return redacted(url.trim().replace(/(\/\/[^:/@]*):[^?]*@/, '$1@'))
+}
+
+/** Where members store their passwords and keys for their programs. */
+export function programLoginPath(stateFolder: string): string {
+  return join(stateFolder, 'program-login.json')
+}
+
 /** Neither a new password nor another order of the hosts changes the folder. */
 function postgresFolderOf(options: SystemLocation, url: string): string {
-  const identity = redacted(url.trim().replace(/(\/\/[^:/@]*):[^?]*@/, '$1@')).replace(
-    /(?<=^[^/]*\/\/(?:[^/?]*@)?)[^/?@]+(?=[/?]|$)/,
-    (hosts) => hosts.split(',').toSorted().join(),
+  const identity = withoutPasswords(url).replace(/(?<=^[^/]*\/\/(?:[^/?]*@)?)[^/?@]+(?=[/?]|$)/, (hosts) =>
+    hosts.split(',').toSorted().join(),
   )
   const name = `postgres-${shortHash(identity)}`
   const given = (options.home ?? process.env['CARDUMEN_HOME']) || mountedLocation()?.home

@@ -27,7 +27,7 @@ import { seal, unseal } from '../../engines/sqlite/backup-seal.ts'
 import { type DatabaseSync, openDatabase } from '../../engines/sqlite/node-sqlite.ts'
 import { formatOf, hasTable } from '../../engines/sqlite/sqlite-schema.ts'
 import { systemFormat } from '../../engines/system-format.ts'
-import { countersOf, rowReaderOf, runsOf } from '../../engines/sqlite/state-snapshot.ts'
+import { countersOf, rowReaderOf, rowsOf, runsOf } from '../../engines/sqlite/state-snapshot.ts'
 import type { Entry } from '../../platform/engine.ts'
 import type { ObjectStore } from '../../platform/object-store.ts'
 import type { Contents } from '../../services/contents/client.ts'
@@ -53,7 +53,7 @@ import {
   progressAt,
   unlessLost,
 } from '../hosts/moving/stored-contents.ts'
-import { planRestore, putRows, type RestoredWork, type RestorePlan } from './restored-work.ts'
+import { planRestore, putRows, type RestoredWork, type RestorePlan, withoutSecrets } from './restored-work.ts'
 
 /** Small contents are read and hashed synchronously. After this many, signals and the member's lease get a turn. */
 const contentsPerTurnMax = 64
@@ -86,7 +86,7 @@ export async function backUpWithContents(
   const complete = async (partial: string, objectStore?: ObjectStore): Promise<void> => {
     incomplete = await packContents(partial, { folder: stateFolderOf(joining), objectStore }, { ...options, joined })
   }
-  const backedUp = await backUp({ ...options, complete })
+  const backedUp = await backUp({ ...options, ...withoutSecrets, complete })
   return incomplete.length === 0 ? backedUp : { ...backedUp, incomplete }
 }
 
@@ -106,7 +106,7 @@ export async function restoreWithContents(
   let plan: RestorePlan | undefined
   const prepare: RestoreOptions['prepare'] = async (copy, readReplaced) => {
     forgetObjects(copy)
-    plan = await planRestore({ get: rowReaderOf(copy) }, readReplaced, options)
+    plan = await planRestore(rowsOf(copy), readReplaced, options)
     putRows(copy, plan.rows)
   }
   const restored = await restore({ ...options, prepare })

@@ -3,6 +3,7 @@
  *
  * A backup notes which members were alive. After a restore they are gone, and this tells their runs from those that had crashed.
  * A restore keeps the pause of all work, and writes it together with the backup's rows, so no member sees the system without it.
+ * A backup lacks the variables of detached programs, so a restore takes those that the replaced state still has.
  */
 import type { DatabaseSync } from 'node:sqlite'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -10,6 +11,7 @@ import { messageOf } from '../../base/thrown.ts'
 import type { NoteOptions, Snapshot } from '../../engines/engine-snapshot.ts'
 import { openDurably } from '../../engines/sqlite/sqlite-schema.ts'
 import { countersOf, rowReaderOf } from '../../engines/sqlite/state-snapshot.ts'
+import { variablesPrefix } from '../../services/detached/inspect.ts'
 import { backupMembersKey, backupMembersValue } from '../../services/members/backup-members.ts'
 import { workPauseKey } from '../../services/members/work-pause.ts'
 import type { Row } from '../../store/row-formats.ts'
@@ -17,6 +19,9 @@ import { memberRows } from '../hosts/host-rows.ts'
 
 /** The keys that a restore into PostgreSQL or etcd does not delete, so that it still finds them if it is killed and repeated. */
 export const keptByRestore: readonly string[] = [workPauseKey]
+
+/** For every backup that is written. */
+export const withoutSecrets: { readonly secretPrefix: string } = { secretPrefix: variablesPrefix }
 
 export interface RestoredWork {
   /** Where all work was paused: in the replaced state or in the backup. */
@@ -47,26 +52,32 @@ export function putRows(database: DatabaseSync, rows: readonly Row[]): void {
 
 /** @param readReplaced - undefined if there is no state to replace. */
 export async function planRestore(
-  backup: Pick<Snapshot, 'get'>,
+  backup: Pick<Snapshot, 'get' | 'rows'>,
   readReplaced: Snapshot['get'] | undefined,
   { onNote }: NoteOptions = {},
 ): Promise<RestorePlan> {
+  const rows: Row[] = []
   try {
+    for await (const { key } of backup.rows(variablesPrefix)) {
+      const row = await readReplaced?.(key)
+      if (row !== undefined) rows.push(row)
+    }
     const pause = await readReplaced?.(workPauseKey)
-    if (pause !== undefined) return { rows: [pause], workPausedIn: 'replaced' }
+    if (pause !== undefined) return { rows: [...rows, pause], workPausedIn: 'replaced' }
   } catch (error) {
     if (!isCardumenError(error, 'state-damaged')) throw error
     onNote?.(`The previous state does not tell whether work was paused: ${messageOf(error)}`)
   }
-  return { rows: [], workPausedIn: (await backup.get(workPauseKey)) && 'backup' }
+  return { rows, workPausedIn: (await backup.get(workPauseKey)) && 'backup' }
 }
 
 export function withPlan(backup: Snapshot, { rows }: RestorePlan): Snapshot {
   const { revision } = backup
+  const keys = new Set(rows.map(({ key }) => key))
   return {
     ...backup,
     async *rows() {
-      for await (const row of backup.rows()) if (!rows.some(({ key }) => key === row.key)) yield row
+      for await (const row of backup.rows()) if (!keys.has(row.key)) yield row
       for (const { key, value } of rows) yield { key, value, revision, createdRevision: revision }
     },
   }

@@ -1,5 +1,6 @@
 /** Backs up and restores a system in etcd or PostgreSQL. The file is the same as for SQLite, so each engine takes the others'. */
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { Lazy } from '../../base/lazy.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { EtcdAccess } from '../../engines/etcd/etcd-address.ts'
 import { revisionAfterLoss, type Snapshot } from '../../engines/engine-snapshot.ts'
@@ -35,6 +36,7 @@ import {
   planRestore,
   type RestoredWork,
   type RestorePlan,
+  withoutSecrets,
   withPlan,
 } from './restored-work.ts'
 
@@ -122,7 +124,8 @@ export async function restoreOnServer(
 /** Also reads what an interrupted restore has left. */
 function readerOf(target: Transfer): Snapshot['get'] | undefined {
   if (target.record === undefined) return undefined
-  return async (key) => await (await target.snapshot(isHostsKey)).get(key)
+  const snapshot = new Lazy(async () => await target.snapshot(isHostsKey))
+  return async (key) => await (await snapshot.get()).get(key)
 }
 
 /** Closes the system, and writes its final state to a file. If that fails, a system that was open is opened again. */
@@ -137,7 +140,7 @@ async function freezeAndKeep(
   await freeze(target, 'restore')
   try {
     const storage = { folder, objectStore: target.objectStore }
-    await backUpSnapshot(await snapshotOf(target), file, options)
+    await backUpSnapshot(await snapshotOf(target), file, { ...options, ...withoutSecrets })
     const isWhole = await completeReplaced(file, storage, options)
     using rows = readBackup(file)
     return { file, isWhole, origins: await originsOf(rows, storage, options) }

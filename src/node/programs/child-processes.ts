@@ -77,7 +77,10 @@ async function spawned(
   const more = spec.relay === undefined ? faults : ([faults[0] ?? 'ignore', 'overlapped'] as const)
   // On Windows, a plain pipe cannot be written while a read waits.
   const node = ownNodeForLauncher(['pipe', 'pipe', 'pipe', 'overlapped', ...more] as const)
-  const plain = { command: [node.path], env: { ...(spec.relay === undefined && process.env), ...spec.env } }
+  const plain = {
+    command: [node.path],
+    env: { ...(spec.relay === undefined && (spec.baseEnv ?? process.env)), ...spec.env },
+  }
   const launchers = launchersOf(spec)
   const launch = launchers.length === 0 ? plain : pastShells(plain)
   const [command = node.path, ...first] = [...launchers, ...launch.command]

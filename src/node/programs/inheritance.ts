@@ -15,8 +15,6 @@ const localesKeptMs = 60_000
 const fallbackLocale = 'C.UTF-8'
 /** Few programs need more open files, and hosts differ widely above this. */
 const ampleOpenFiles = 65_536
-/** These change results, and are set on purpose. Nearly every terminal has a LANG. */
-const decisiveVariables = ['LC_ALL', 'LC_COLLATE', 'TZ']
 
 let listedLocales: { readonly names: Promise<string[] | undefined>; readonly untilMs: number } | undefined
 
@@ -41,33 +39,8 @@ export async function localeVariablesOf({ locale }: Inheritance): Promise<Record
   return { ...Object.fromEntries(cleared), ...locale, ...Object.fromEntries(replaced) }
 }
 
-/** The differences that can harm, on a host that passes nothing on. Each continues "The program …". */
-export function differencesByDefault(inheritance: Inheritance): string[] {
-  const { umask = 0, isUmaskSent, limits, niceness = 0, locale = {} } = inheritance
-  const found = lostAffinity(inheritance.processors)
-  const hostUmask = ownUmask() ?? umask
-  // Many systems give each user a group, and let that group write.
-  if (isUmaskSent !== true && (umask & ~hostUmask & ~0o020) !== 0)
-    found.push(
-      `gets the umask ${umaskText(hostUmask)}, so its files are less private than yours; "exec -E" or "-e CARDUMEN_UMASK=${umaskText(umask)}" passes on your umask`,
-    )
-  for (const limit of ownLimits()) {
-    const wanted = limits?.[limit.flag] ?? limit.soft
-    const isGuardLost = 'dftv'.includes(limit.flag) && wanted < limit.soft
-    if (isGuardLost || isTooLow(limit, limit.soft, wanted))
-      found.push(`does not get your limit of ${limit.name}; call "ulimit -${limit.flag}" in its script`)
-  }
-  if (niceness > Math.max(0, getPriority()))
-    found.push(`does not get your niceness of ${niceness}; "exec --priority low" lowers its priority`)
-  const hostLocale = ownLocale()
-  for (const name of decisiveVariables)
-    if (locale[name] !== undefined && locale[name] !== hostLocale[name])
-      found.push(`does not get your ${name}; add -e ${name}=${locale[name]}`)
-  return found
-}
-
-/** The same on a host that passes on all that it can. */
-export async function differencesWithHomes({ limits, processors, locale = {} }: Inheritance): Promise<string[]> {
+/** What this host cannot pass on, where that can harm. Each continues "The program …". */
+export async function differencesOf({ limits, processors, locale = {} }: Inheritance): Promise<string[]> {
   const capped = ownLimits().filter((limit) => isTooLow(limit, limit.hard, limits?.[limit.flag] ?? 0))
   const missing = new Set((await missingLocales(locale)).map(([, value]) => value))
   return [

@@ -34,7 +34,7 @@ export async function startExecutable(
   try {
     if (terms.memoryMegabytesMax !== undefined && process.platform !== 'linux')
       throw new Error('a memory limit needs Linux')
-    const env = { ...process.env, PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
+    const env = { ...(spec.baseEnv ?? process.env), PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
     const plain = { command: [path, ...spec.args], env }
     const launch = launchersOf(spec).length === 0 && terms.terminal === undefined ? plain : pastShells(plain)
     const [command = path, ...args] = await commandOf(launch.command, spec, terms)

@@ -1,6 +1,6 @@
 /**
- * Starts a program as its person's. Every host tells it that person, its id and its submitter's folder. A host with `--multi-user` also gives it the
- * person's home, a scratch folder, and what it would inherit from its submitter.
+ * Starts a program as its person's. Every host tells it that person, its id and its submitter's folder, and passes on what it
+ * would inherit from its submitter. A host with `--multi-user` also gives it the person's home and a scratch folder.
  *
  * All programs still run as the host's account, so this prevents accidents and protects nothing.
  */
@@ -27,7 +27,7 @@ import { copyVariable } from '../../services/compute/keeper/interface.ts'
 import { capabilitiesVariable, parseCapabilities } from '../../services/naming/environment.ts'
 import { isConfined } from '../local/bundle-variables.ts'
 import { type Homes, homesOf } from '../local/host-settings.ts'
-import { differencesByDefault, differencesWithHomes, launcherOf, localeVariablesOf } from '../programs/inheritance.ts'
+import { differencesOf, launcherOf, localeVariablesOf } from '../programs/inheritance.ts'
 import { isConfinedModule } from '../programs/child-processes.ts'
 import { programIdOf } from '../programs/program-id.ts'
 import { startOwning } from '../programs/start-owning.ts'
@@ -60,21 +60,25 @@ export async function startForPerson(
   const umask = statedUmask(spec.env)
   const own = (workingFolder: string | undefined): Record<string, string> => ({
     [personVariable]: submitter.person,
+    USER: submitter.person,
+    LOGNAME: submitter.person,
     [programIdVariable]: programIdOf(randomUUID()),
     [submitFolderVariable]: submitter.folder ?? resolve(workingFolder ?? '.'),
     ...given,
   })
+  const launcher = launcherOf({ ...submitter, umask: umask ?? submitter.umask })
+  const locale = await localeVariablesOf(submitter)
   const homes = isConfined() ? undefined : homesOf(stateFolder)
   const { fileInHome, args } = spec
   const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
   if (homes === undefined) {
     const workingFolder = spec.isInHome === true ? accountHome() : spec.workingFolder
-    const launcher = launcherOf({ umask })
-    return await start({ ...spec, ...command, env: own(workingFolder), launcher, workingFolder }, events)
+    return await start(
+      { ...spec, ...command, env: { ...locale, ...own(workingFolder) }, launcher, workingFolder },
+      events,
+    )
   }
 
-  const launcher = launcherOf({ ...submitter, umask: umask ?? submitter.umask })
-  const locale = await localeVariablesOf(submitter)
   const cores = given['CARDUMEN_CORES']
   const home = await prepared(() => homeOf(stateFolder, homes, folderNameOf(submitter.person), spec))
   const scratch = await prepared(scratchFolder)
@@ -102,12 +106,7 @@ export async function startForPerson(
 
 export async function reviewOf(stateFolder: string, wanted: Inheritance): Promise<HostReview> {
   const homes = homesOf(stateFolder)
-  if (homes === undefined) return { differences: differencesByDefault(wanted) }
-  return {
-    homes: homes.folder,
-    sharedPath: homes.sharedPath,
-    differences: await differencesWithHomes(wanted),
-  }
+  return { homes: homes?.folder, sharedPath: homes?.sharedPath, differences: await differencesOf(wanted) }
 }
 
 async function homeOf(stateFolder: string, homes: Homes, name: string, spec: ProcessSpec): Promise<Home> {

@@ -172,6 +172,11 @@ export class RunClient implements CallSites {
     return people === undefined ? {} : { submitter: people.submitter(hasNamedFolder) }
   }
 
+  /** @internal The variables of a program that this process submits. */
+  variablesWith(given: ProgramOptions['env'] = {}): Record<string, string> {
+    return this.#options.people?.variablesWith(given) ?? given
+  }
+
   /** @internal Adds the caller's time and host to the folder, for a request. */
   stamped(folder: WantedFolder): SystemFolder & { readonly host: string | undefined } {
     return { ...folder, callerMs: this.clock.wallMs(), host: this.#options.project?.host }
@@ -215,7 +220,7 @@ export class RunClient implements CallSites {
     const request = {
       module: url,
       args,
-      env,
+      env: options.kind === 'user' ? env : this.variablesWith(env),
       capabilities: { ...capabilities },
       workingFolder,
       detached,

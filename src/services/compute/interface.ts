@@ -74,7 +74,7 @@ export const pathCharactersMax = 4_096
 /** The longest time limit of an executable, which is that of a timer. */
 export const executableMsMax = 2_147_483_647
 export const terminalSideMax = 65_535
-export const environmentMax = 1_024
+export const environmentMax = 16_384
 export const inputBytesMax = 262_144
 export const processesListedMax = 1_024
 export const modulesListedMax = 256
@@ -133,7 +133,12 @@ const inheritanceFields = {
 
 const programFields = {
   submitter: optional(
-    objectOf({ person: text(personCharactersMax), folder: optional(text(pathCharactersMax)), ...inheritanceFields }),
+    objectOf({
+      person: text(personCharactersMax),
+      folder: optional(text(pathCharactersMax)),
+      searchPath: optional(text(argumentCharactersMax)),
+      ...inheritanceFields,
+    }),
   ),
   args: listOf(text(argumentCharactersMax), argumentsMax),
   env: recordOf(text(argumentCharactersMax), environmentMax),
@@ -186,6 +191,8 @@ const executableQuery = objectOf({
   workingFolder: optional(text(pathCharactersMax)),
   systemFolder: optional(systemFolder),
   searchPath: optional(text(argumentCharactersMax)),
+  /** The submitter's own PATH, which the host extends. It counts only without `searchPath`. */
+  submittedPath: optional(text(argumentCharactersMax)),
   /** Sent to other hosts. */
   places: optional(places),
 })
@@ -256,7 +263,6 @@ export const Run = defineService('run', {
     right: 'create',
     input: objectOf({
       ...inheritanceFields,
-      isUmaskSent: optional(truth()),
       processors: optional(count),
     }),
     output: objectOf({

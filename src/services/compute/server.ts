@@ -368,7 +368,10 @@ export class RunServer {
     if (isForeign && this.#options.acceptsStored?.(host) !== true)
       throw cannotSend(`${this.#member.id} refuses code from other hosts.`)
     // Always set, even if empty: otherwise the program would inherit this member's capabilities.
-    const env = { ...spec.env, [capabilitiesVariable]: capabilitiesText(capabilitySet(capabilities)) }
+    const own = { [capabilitiesVariable]: capabilitiesText(capabilitySet(capabilities)) }
+    const PATH =
+      spec.relay === undefined ? this.#searchPathOf({ submittedPath: spec.submitter?.searchPath }) : undefined
+    const env = { ...(PATH !== undefined && { PATH }), ...spec.env, ...own }
     const opened = spec.bundle && (await this.#options.openBundle?.(spec.bundle))
     try {
       const submitter = spec.submitter?.person ? spec.submitter : { person: this.#userOf(context) }
@@ -436,7 +439,7 @@ export class RunServer {
     const isInHome = isLocal && here.isInHome === true
     const workingFolder = isLocal && !isInHome ? (here.workingFolder ?? query.workingFolder ?? '/') : '/'
     const file = here.file ?? query.file
-    const offer = await processes.findExecutable({ file, workingFolder, searchPath: query.searchPath })
+    const offer = await processes.findExecutable({ file, workingFolder, searchPath: this.#searchPathOf(query) })
     if (here.obstacle !== undefined) return { ...offer, workingFolder, url: undefined, obstacle: here.obstacle }
     if (isInHome && file.indexOf('/') > 0)
       return { ...offer, workingFolder, isInHome, fileInHome: file, url: encodeURI(file), obstacle: undefined }
@@ -450,10 +453,17 @@ export class RunServer {
     }
   }
 
+  #searchPathOf({
+    searchPath,
+    submittedPath,
+  }: Partial<Pick<QueryInput, 'searchPath' | 'submittedPath'>>): string | undefined {
+    return searchPath ?? (submittedPath === undefined ? undefined : this.#options.people?.searchPathFor(submittedPath))
+  }
+
   /** A query has no capabilities, so a PATH that leads into the system's files is searched only at the start. */
-  #laterSearch({ file, searchPath, systemFolder }: QueryInput): ProcessSpec['search'] {
+  #laterSearch({ file, systemFolder, ...query }: QueryInput): ProcessSpec['search'] {
     if (systemFolder === undefined || file.includes('/')) return undefined
-    if (storedSearchFolders(searchPath, systemFolder).length === 0) return undefined
+    if (storedSearchFolders(this.#searchPathOf(query), systemFolder).length === 0) return undefined
     const { host } = systemFolder
     const acceptsStored = host === this.#options.project?.host || this.#options.acceptsStored?.(host) === true
     return { name: file, acceptsStored }

@@ -1,7 +1,8 @@
 /** What a copy of a system needs to know about the rows of the shared stores, and the code that a simulation loads ahead. */
-import type { Entry } from '../../platform/engine.ts'
-import { objectRowPrefix } from './interface.ts'
-import { decodeLocation, decodeLoose, locationPrefix, putLoose } from './object-rows.ts'
+import type { Engine, Entry } from '../../platform/engine.ts'
+import { decodeRow } from '../../store/row-formats.ts'
+import { choiceKey, objectRowPrefix } from './interface.ts'
+import { type Choice, decodeLocation, decodeLoose, locationPrefix, putLoose } from './object-rows.ts'
 
 export { claimSweep, collectObjects } from './collect-objects.ts'
 export { freshOrigins, inheritanceText, type Origins } from './object-origins.ts'
@@ -13,6 +14,12 @@ type Row = Pick<Entry, 'key' | 'value'>
 
 export function locationKey(digest: string): string {
   return locationPrefix + digest
+}
+
+/** Whether the system keeps contents in a bucket, or has done so. */
+export async function hasBuckets(engine: Engine): Promise<boolean> {
+  const entry = await engine.get(choiceKey)
+  return entry !== undefined && (decodeRow(entry) as Choice).buckets.length > 0
 }
 
 /** Where the object is that a row describes. Undefined for any other row. */

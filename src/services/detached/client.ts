@@ -1,5 +1,5 @@
 /** Submits and controls detached programs and sweeps. A change is stored first, so the wait for it may be interrupted. */
-import { CardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
 import { checkCount } from '../../base/option-checks.ts'
 import { isDaemon } from '../../kernel/member-role.ts'
@@ -8,7 +8,7 @@ import { sleep } from '../../kernel/sleep.ts'
 import { detachedFeature } from '../../platform/processes.ts'
 import { workModuleOf } from '../../platform/work-targets.ts'
 import type { ExecOptions } from '../compute/client.ts'
-import { executableMsMax } from '../compute/interface.ts'
+import { checkVariables, executableMsMax } from '../compute/interface.ts'
 import type { StartOptions } from '../durable/run-types.ts'
 import type { WorkFunction } from '../durable/work/interface.ts'
 import { checkPlaceable } from '../pool/client.ts'
@@ -30,10 +30,12 @@ import { countOf, itemName, type Items } from './items.ts'
 import { executableObstacle } from './later-executable.ts'
 import { describe, type Detached, findDetached, inputOf, latestInputOf, nameInUse } from './inspect.ts'
 import { keyForName } from './program-names.ts'
+import { erase, eraseUnneeded, isPastKeeping, storeVariables, type Variables, variablesOf } from './submission-rows.ts'
 import { newTally, type Tally, tallyForRetry } from './tally.ts'
 import { programs } from './detached-run.ts'
 
 export { nameFor, programNamed } from './program-names.ts'
+export { ErasedVariablesError, withVariables } from './submission-rows.ts'
 export { programOfRank } from './ranks.ts'
 export { currentCapabilities, reissuedOf, ReplacedRootError } from './reissued.ts'
 export { definePrograms, programs } from './detached-run.ts'
@@ -44,6 +46,7 @@ const supervisorsPollMs = 15
 const supervisorsMsMax = 10_000
 /** The program is sent with every poll of its supervisor. */
 const programBytesMax = 60_000
+const variablesBytesMax = 524_288
 /** A tally of so many items is still small enough for `describe`. */
 const itemsMax = 100_000
 const atOnceDefault = 1_000
@@ -72,6 +75,14 @@ interface DetachHooks {
   readonly prepare?: (program: Program) => Promise<void>
 }
 
+interface Submission {
+  readonly key: string
+  readonly program: Program
+  readonly variables: Variables
+  /** The program that has the key now. */
+  readonly replaced: Program | undefined
+}
+
 /** What `resubmit` can change. A limit that is left out stays as it was. */
 interface Limits extends Pick<DetachOptions, 'timeoutMs' | 'memoryMegabytesMax' | 'retries' | 'failuresMax'> {
   readonly cores?: number | undefined
@@ -94,8 +105,9 @@ export async function detach(
   const after = await pin(system, wanted)
   // The time of a wait does not count for the limit.
   const deadlineMs = (items ?? needs ?? after) === undefined ? timeoutMs : undefined
-  const options = { ...rest, ...(deadlineMs === undefined && { timeoutMs }), capabilities: system.environment }
   const executables = await system.internals.executables()
+  const { open: env, secret } = divided(executables.variablesWith(rest.env))
+  const options = { ...rest, env, ...(deadlineMs === undefined && { timeoutMs }), capabilities: system.environment }
   const parts = (gang?.parts ?? []).map(async (part) => {
     const { origin } = await executables.portable(part.file, options)
     return { ...part, origin }
@@ -111,7 +123,7 @@ export async function detach(
     submitter,
   }
   if (encode(program).length > programBytesMax)
-    throw new CardumenError('too-large', `The arguments and variables are over ${programBytesMax} bytes.`, {
+    throw new CardumenError('too-large', `The arguments are over ${programBytesMax} bytes.`, {
       hint: 'Put them into a file of its folder.',
     })
   await awaitSupervisors(system)
@@ -125,14 +137,50 @@ export async function detach(
     const [, earlier] = await inputOf(system, other)
     await system.runs.delete({ tag: (earlier as Sweep).id })
   }
-  if (items === undefined)
-    return await submit(system, 'exec', [program, { kind: 'run', on, commands: [], after, ...checked }], {
-      key,
-      deadlineMs,
+  const replaced = other && (await inputOf(system, other))[0]
+  return await submitStored(system, { key, program, variables: secret, replaced }, async (stored) => {
+    if (items === undefined)
+      return await submit(system, 'exec', [stored, { kind: 'run', on, commands: [], after, ...checked }], {
+        key,
+        deadlineMs,
+      })
+    const id = `sweep-${drawId(member)}`
+    const sweep: Sweep = { id, round: id, items, on, atOnce: atOnce ?? atOnceDefault, failuresMax, after, ...checked }
+    return await submit(system, 'sweep', [stored, sweep, newTally(countOf(items))], { key })
+  })
+}
+
+/** Only the variables that choose the host and the mode of the output stay in the run. */
+function divided(variables: Variables): { readonly open: Variables; readonly secret: Variables } {
+  checkVariables(variables)
+  if (encode(variables).length > variablesBytesMax)
+    throw new CardumenError('too-large', `The variables are over ${variablesBytesMax} bytes.`, {
+      hint: 'Unset the largest, or put them into a file of its folder.',
     })
-  const id = `sweep-${drawId(member)}`
-  const sweep: Sweep = { id, round: id, items, on, atOnce: atOnce ?? atOnceDefault, failuresMax, after, ...checked }
-  return await submit(system, 'sweep', [program, sweep, newTally(countOf(items))], { key })
+  const { open = [], secret = [] } = Object.groupBy(Object.entries(variables), ([name]) =>
+    ['PATH', 'CARDUMEN_UMASK'].includes(name) ? 'open' : 'secret',
+  )
+  return { open: Object.fromEntries(open), secret: Object.fromEntries(secret) }
+}
+
+/** Stores the rows of a program, has `start` store its run, and erases the rows of the program that loses the key. */
+async function submitStored(
+  system: System,
+  { key, program, variables, replaced }: Submission,
+  start: (stored: Program) => Promise<string>,
+): Promise<string> {
+  const { engine } = system.internals.member
+  const stored = await storeVariables(system, key, program, variables)
+  try {
+    await start(stored)
+  } catch (error) {
+    // After any other error, the run may exist.
+    if (isCardumenError(error, 'run-exists')) await erase(engine, stored)
+    throw error
+  }
+  // An item shares the rows of its sweep.
+  if (replaced !== undefined && replaced.round === undefined) await erase(engine, replaced)
+  return key
 }
 
 /** Refuses a program that no host could run, unless a dependency may still build its executable. */
@@ -179,8 +227,11 @@ function drawName(system: System, file: string): string {
   return `${base || 'program'}-${drawId(system.internals.member).slice(0, 8)}`
 }
 
-/** Submits an ended program again, or those items of an ended sweep that have not succeeded. */
-export async function resubmit(system: System, ended: Detached, limits: Limits): Promise<void> {
+/**
+ * Submits an ended program again, or those items of an ended sweep that have not succeeded. If its variables are erased, it
+ * gets those of this process, and `onErased` is called first.
+ */
+export async function resubmit(system: System, ended: Detached, limits: Limits, onErased?: () => void): Promise<void> {
   const { name: key, sweep } = ended
   if (ended.program.round !== undefined)
     throw new CardumenError('option-invalid', `${key} is an item of a sweep.`, { hint: "Give the sweep's name." })
@@ -200,21 +251,34 @@ export async function resubmit(system: System, ended: Detached, limits: Limits):
   const program = withLimits(ended.program, { ...limits, timeoutMs: deadlineMs === undefined ? timeoutMs : undefined })
   if ((limits.cores ?? limits.memoryMegabytesMax) !== undefined)
     await checkSubmission(system, program, { on: (input[1] as Pick<Sweep, 'on'>).on, after })
-  if (sweep === undefined) {
-    const plan: Plan = { ...(input[1] as Plan), after, used: ended.used }
-    await submit(system, 'exec', [program, plan], { key, deadlineMs })
-    return
-  }
-  const recorded = run.steps.findLast(({ state, result }) => state === 'done' && 'succeeded' in Object(result))?.result
-  const tally = (recorded ?? (await latestInputOf(system, run))[2]) as Tally
-  await submit(
-    system,
-    'sweep',
-    [program, { ...sweep, failuresMax, after, round: drawId(system.internals.member) }, tallyForRetry(tally)],
-    {
-      key,
-    },
-  )
+  const { member } = system.internals
+  const kept = await variablesOf(member.engine, program)
+  const isErased =
+    program.variables !== undefined && (kept === undefined || isPastKeeping(run.endedAtMs, member.clock.wallMs()))
+  if (isErased) onErased?.()
+  const variables = isErased ? divided((await system.internals.executables()).variablesWith({})).secret : (kept ?? {})
+  await submitStored(system, { key, program, variables, replaced: ended.program }, async (stored) => {
+    if (sweep === undefined) {
+      const plan: Plan = { ...(input[1] as Plan), after, used: ended.used }
+      return await submit(system, 'exec', [stored, plan], { key, deadlineMs })
+    }
+    const recorded = run.steps.findLast(
+      ({ state, result }) => state === 'done' && 'succeeded' in Object(result),
+    )?.result
+    const tally = (recorded ?? (await latestInputOf(system, run))[2]) as Tally
+    const next = { ...sweep, failuresMax, after, round: drawId(member) }
+    return await submit(system, 'sweep', [stored, next, tallyForRetry(tally)], { key })
+  })
+}
+
+/** Erases the variables of programs that have ended long ago, or whose runs are gone. */
+export async function eraseOldSubmissions(system: System, nowMs: number = system.clock.wallMs()): Promise<void> {
+  await eraseUnneeded(system.internals.member.engine, nowMs, async (key) => {
+    const run = await describe(system, key)
+    if (run?.module !== workModuleOf(workName)) return undefined
+    const [program] = await inputOf(system, run)
+    return { program, isDone: run.state === 'done', endedAtMs: run.endedAtMs }
+  })
 }
 
 /** A program that reserves cores also reserves its limit of memory. */

@@ -30,6 +30,7 @@ import { queueFor, requestPlace, start, withdraw } from './placing.ts'
 import { withStart } from './reserved-time.ts'
 import { decisive, isBroken, type Outcomes } from './ranks.ts'
 import { sweep, sweepAfter } from './detached-sweep.ts'
+import { eraseAtSuccess } from './submission-rows.ts'
 import { convictionOf } from './trials.ts'
 
 const placeAgainMs = 3_000
@@ -69,6 +70,7 @@ async function exec(this: Served, program: Program, plan: Plan, failures = 0): P
   const used = withStart(plan.used, program, status.usage?.durationMs)
   const isItem = program.round !== undefined
   const exitCode = exitCodeFor(status, this.surroundings.signalNumber)
+  if (exitCode === 0 && !isItem) await eraseAtSuccess(run, program)
   if (exitCode === 0) return isItem ? { ...status, succeededOn: host, failedOn: earlier, used } : status
   // A single program may need the checkpoint that it has left on its host.
   const failedOn = isItem ? [...earlier.filter((each) => each !== host), host].slice(-failedHostsKept) : undefined

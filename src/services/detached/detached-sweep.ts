@@ -21,6 +21,7 @@ import { itemName, withItem } from './items.ts'
 import { checkBuilt } from './later-executable.ts'
 import { type Detached, findDetached, itemRunsOf, nameInUse } from './inspect.ts'
 import { totalTime } from './reserved-time.ts'
+import { eraseAtSuccess } from './submission-rows.ts'
 import { copyOf, countEnd, isComplete, takeItem, type Tally } from './tally.ts'
 
 /** A step ends after so many items, or after this time if any has ended. */
@@ -58,6 +59,7 @@ export async function sweep(this: Served, program: Program, plan: Sweep, given: 
     throw error
   }
   if (tally.firstFailure !== undefined) throw failureOf(step.run.key, tally)
+  await eraseAtSuccess(run, program)
 }
 
 /** Waits for the dependencies. `after.ts` says why this is a function of its own. */

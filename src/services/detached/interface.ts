@@ -59,6 +59,11 @@ export interface Program extends PoolProgram {
   readonly output?: string | undefined
   /** Whether its supervisors store all that it prints. Unset in older rows, and for `--output /dev/null`. */
   readonly keepsOutput?: true
+  /**
+   * Refers to its variables (`submission-rows.ts`). Their names, joined by "=", stay when the values are erased. Older rows
+   * have the values in `options.env`.
+   */
+  readonly variables?: { readonly id: string; readonly names: string } | undefined
   /** Set for an attached program: the command that starts it. Its run only holds the reservation (`attached-reservation.ts`). */
   readonly heldFor?: Address
 }

@@ -113,11 +113,11 @@ describe(
     it('can choose a common path, and keep the paths that they have stored', async () => {
       const common = `${sandbox.folder}/shared`
       const script = `. venv/bin/activate
-      cardumen exec -E -d --name sweep -n 1 --at-once 1 --on ${bensHost} sh -c '(pwd -P; prefix) > seen' >&2
-      cardumen wait sweep >&2; cat seen; cardumen exec prefix`
+      cardumen exec -d --name sweep -n 1 --at-once 1 --on ${bensHost} sh -c '(pwd -P; prefix) > seen' >&2
+      cardumen wait sweep >&2; cat seen; cardumen exec --on ${bensHost} prefix; cardumen exec --folder / prefix`
       const { stdout, stderr } = await as('ana', `cardumen shell /study --mount-point ${common}`, script)
-      assert.equal(stdout, `${common}/study\n${anasPath}/study/venv\n`, stderr)
-      assert.match(stderr, /Here "prefix" is .* add -E\./)
+      assert.equal(stdout, `${common}/study\n${`${anasPath}/study/venv\n`.repeat(2)}`, stderr)
+      assert.match(stderr, /Here "prefix" is [^]*--in\s+FOLDER/)
       assert.equal(
         await outputOf('ben', `ls ${common}; cardumen exec --in / --on lab ls ${common}/study/seen`),
         `${common}/study/seen\n`,

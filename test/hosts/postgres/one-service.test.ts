@@ -239,10 +239,10 @@ describe('a host as one service', needsPostgres, () => {
 
     host.mock('loginctl', 'echo "$1" >> "$HOME/calls"')
     assert.match(await host.done(...joining), /1 member started/)
-    assert.equal(await host.done('exec', '--on', 'b', 'sh', '-c', 'echo $FISH $MANAGER'), 'cod mock\n')
+    assert.equal(await host.done('exec', '--on', 'b', 'sh', '-c', 'echo $FISH $XDG_MANAGER'), 'cod mock\n')
     await host.done('down')
     await host.done('up', '--as-before')
-    assert.equal(await host.done('exec', '--on', 'b', 'sh', '-c', 'echo $FISH $MANAGER'), 'cod mock\n')
+    assert.equal(await host.done('exec', '--on', 'b', 'sh', '-c', 'echo $FISH $XDG_MANAGER'), 'cod mock\n')
     const unit = `${units}/${readdirSync(units)[0]}`
     assert.equal(statSync(unit).mode & 0o777, 0o600)
     assert.doesNotMatch(readFileSync(unit, 'utf8'), /hunter2/)

@@ -15,6 +15,7 @@ import type { SharedPassword } from '../../shared-password.ts'
 import { readTls, type Tls, type TlsSource } from './tls-files.ts'
 import { nameOf } from './server-name.ts'
 import { choices, parametersOf, refuse, sslModes, switchedOff } from './url-parameters.ts'
+import { postgresLoginOf } from '../../../os/host-login.ts'
 import { accountHomeVariable } from '../../../os/user-name.ts'
 
 type SslMode = (typeof sslModes)[number]
@@ -93,10 +94,11 @@ const variables: Readonly<Record<string, string>> = {
  */
 export function parsePostgresAddress(
   text: string,
-  environment: NodeJS.ProcessEnv = process.env,
+  ownVariables: NodeJS.ProcessEnv = process.env,
   password?: string | SharedPassword,
 ): PostgresAddress {
-  const { given, warnings } = parametersOf(text, environment)
+  const { url, variables: environment } = postgresLoginOf(text, ownVariables)
+  const { given, warnings } = parametersOf(url, environment)
   const get: Parameters = (name) =>
     given.get(name) || environment[variables[name] ?? `PG${name.toUpperCase()}`] || undefined
   // The values in the URL have been checked already.

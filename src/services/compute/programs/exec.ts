@@ -61,7 +61,14 @@ export class Executables {
   }
 
   async start(file: string, options: PortableExec['options']): Promise<RemoteProgram> {
-    return await exec(this.#caller, await this.portable(file, options))
+    // A recipe brings all its variables, and this process has those of an earlier one.
+    const env = this.#caller.build === undefined ? this.variablesWith(options.env) : options.env
+    return await exec(this.#caller, await this.portable(file, { ...options, ...(env && { env }) }))
+  }
+
+  /** The variables of a program that this process submits. */
+  variablesWith(given: ExecOptions['env']): Record<string, string> {
+    return this.#caller.client.variablesWith(given)
   }
 
   async portable(file: string, options: PortableExec['options']): Promise<PortableExec> {
@@ -140,6 +147,7 @@ function queryOf(
     workingFolder: options.workingFolder,
     ...(origin.folder && { systemFolder: { ...client.stamped(origin.folder), host: origin.host } }),
     searchPath: options.env?.['PATH'],
+    submittedPath: origin.submitter?.searchPath,
     places: origin.host === host ? undefined : origin.places,
   }
 }

@@ -47,7 +47,7 @@ export interface ProgramOptions {
    */
   readonly kind?: 'system' | 'user'
   readonly args?: readonly string[]
-  /** Added to the environment of the member that runs it. */
+  /** Added to the variables of this process, which the program gets except for those that describe a host. */
   readonly env?: Readonly<Record<string, string>>
   /**
    * The only capabilities that the program starts with: its `system.environment`. Default: those that this process

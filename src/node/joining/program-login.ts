@@ -1,0 +1,69 @@
+/** Writes the file from which a member's programs take its passwords and keys (`src/os/host-login.ts`). */
+import { hash } from 'node:crypto'
+import { join } from 'node:path'
+import process from 'node:process'
+import { attempt } from '../../base/thrown.ts'
+import {
+  bucketLoginOf,
+  bucketVariableName,
+  type HostLogin,
+  loginFileVariable,
+  postgresLoginOf,
+  postgresVariableName,
+} from '../../os/host-login.ts'
+import type { Engine } from '../../platform/engine.ts'
+import { readPrivateFile, writePrivateFile } from '../local/private-file.ts'
+import { engineVariable, programLoginPath, withoutPasswords } from '../local/state-folder.ts'
+import { type ScratchFolder, scratchFolder } from '../working-folders/scratch-folder.ts'
+
+/** For a member whose state folder is read-only. It goes with this process. */
+let fallback: ScratchFolder | undefined
+
+/**
+ * Resolves to the variables by which a program finds the login.
+ * @param postgres - the member's URL, and the variables that stand for its option `password`.
+ */
+export async function storeProgramLogin(
+  stateFolder: string,
+  engine: Engine,
+  postgres: { readonly url: string; readonly variables: NodeJS.ProcessEnv | undefined } | undefined,
+): Promise<Record<string, string>> {
+  // This member may itself be a program.
+  const own = postgres && postgresLoginOf(postgres.url, process.env)
+  const login: HostLogin = {
+    postgres: own && {
+      publicUrl: withoutPasswords(own.url),
+      url: own.url,
+      variables: { ...named(own.variables, postgresVariableName), ...postgres?.variables },
+    },
+    bucketVariables: await bucketVariablesFor(engine),
+  }
+  if ((login.postgres ?? login.bucketVariables) === undefined) return {}
+  return {
+    [loginFileVariable]: written(stateFolder, `${JSON.stringify(login)}\n`),
+    ...(login.postgres && { [engineVariable]: login.postgres.publicUrl }),
+  }
+}
+
+/** Keys that the system does not use are not stored. */
+async function bucketVariablesFor(engine: Engine): Promise<NodeJS.ProcessEnv | undefined> {
+  const variables = named(bucketLoginOf(process.env), bucketVariableName)
+  if (Object.keys(variables).length === 0) return undefined
+  const { hasBuckets } = await import('../../services/contents/inspect.ts')
+  return (await hasBuckets(engine)) ? variables : undefined
+}
+
+function named(variables: NodeJS.ProcessEnv, names: RegExp): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(variables).filter(([name]) => names.test(name)))
+}
+
+function written(stateFolder: string, text: string): string {
+  const write = (path: string): string => {
+    if (readPrivateFile(path) !== text) writePrivateFile(path, text)
+    return path
+  }
+  const inState = attempt(() => write(programLoginPath(stateFolder)))
+  if (inState !== undefined) return inState
+  fallback ??= scratchFolder()
+  return write(join(fallback.path, `${hash('sha256', stateFolder)}.json`))
+}

@@ -1,0 +1,104 @@
+/**
+ * The variables of a detached program. They are not in its run, which colleagues read, backups hold and nothing rewrites.
+ *
+ *     program-variables/ID    the values; a backup keeps only the key
+ *
+ * A row is written before the run, and never changed. The run erases it at its success. `eraseUnneeded` finds the rest.
+ */
+import { entriesOf } from '../../kernel/engine-rows.ts'
+import type { Engine } from '../../platform/engine.ts'
+import { decodeRow, encodeRow } from '../../store/row-formats.ts'
+import type { System } from '../system.ts'
+import { drawId, type Program } from './interface.ts'
+import type { ProgramRun } from './program-run.ts'
+
+export const variablesPrefix = 'program-variables/'
+/** How long a program that has failed or was killed keeps its variables for a retry. */
+const keptMs = 7 * 86_400_000
+/** A younger row may belong to a run that is about to be stored. */
+const submissionMsMax = 3_600_000
+
+export type Variables = Readonly<Record<string, string>>
+
+interface Row<Value> {
+  /** The key of the run. */
+  readonly run: string
+  readonly storedAtMs: number
+  readonly value: Value
+}
+
+/** What decides whether a row is still needed. */
+interface Owner {
+  readonly program: Program
+  readonly isDone: boolean
+  readonly endedAtMs: number | undefined
+}
+
+/** A program cannot start as it was submitted, since a restore has left it without its variables. */
+export class ErasedVariablesError extends Error {}
+
+/** Resolves to the program with a reference to the stored values. */
+export async function storeVariables(
+  system: System,
+  run: string,
+  program: Program,
+  value: Variables,
+): Promise<Program> {
+  const { member } = system.internals
+  const names = Object.keys(value)
+  if (names.length === 0) return { ...program, variables: undefined }
+  const id = drawId(member)
+  const row: Row<Variables> = { run, storedAtMs: member.clock.wallMs(), value }
+  await member.engine.put(variablesPrefix + id, encodeRow(row))
+  return { ...program, variables: { id, names: names.join('=') } }
+}
+
+/** Undefined if they are erased. */
+export async function variablesOf(
+  engine: Engine,
+  { variables }: Pick<Program, 'variables'>,
+): Promise<Variables | undefined> {
+  if (variables === undefined) return {}
+  const entry = await engine.get(variablesPrefix + variables.id)
+  return entry === undefined || entry.value.length === 0 ? undefined : (decodeRow(entry) as Row<Variables>).value
+}
+
+/** The program as it is started. @throws ErasedVariablesError */
+export async function withVariables(engine: Engine, program: Program): Promise<Program> {
+  const values = await variablesOf(engine, program)
+  if (values === undefined)
+    throw new ErasedVariablesError(
+      'The variables of this program are erased, or were not in the backup. "cardumen retry" starts it with those of your shell.',
+    )
+  return { ...program, options: { ...program.options, env: { ...values, ...program.options.env } } }
+}
+
+export async function erase(engine: Engine, { variables }: Program): Promise<void> {
+  if (variables !== undefined) await engine.delete(variablesPrefix + variables.id)
+}
+
+/** The last step of a program or sweep that has succeeded. */
+export async function eraseAtSuccess(run: ProgramRun, program: Program): Promise<void> {
+  if (program.variables === undefined) return
+  await run.builtInStep('erase', ({ system }) => erase(system.internals.member.engine, program))
+}
+
+/** Whether the time for a retry with the same variables is over. */
+export function isPastKeeping(endedAtMs: number | undefined, nowMs: number): boolean {
+  return endedAtMs !== undefined && nowMs - endedAtMs >= keptMs
+}
+
+/** Erases the rows of programs that have ended long ago, or that were replaced, purged or never stored. */
+export async function eraseUnneeded(
+  engine: Engine,
+  nowMs: number,
+  ownerOf: (run: string) => Promise<Owner | undefined>,
+): Promise<void> {
+  for await (const entry of entriesOf(engine, variablesPrefix)) {
+    const row = entry.value.length === 0 ? undefined : (decodeRow(entry) as Row<Variables>)
+    if (row !== undefined && nowMs - row.storedAtMs < submissionMsMax) continue
+    const owner = row && (await ownerOf(row.run))
+    const isOwned = owner !== undefined && variablesPrefix + owner.program.variables?.id === entry.key
+    if (!isOwned || owner.isDone || isPastKeeping(owner.endedAtMs, nowMs)) await engine.delete(entry.key)
+  }
+}
