@@ -203,7 +203,9 @@ class ConsoleServer {
     await this.#permit(visitor, { isChange: !isDownload })
     const transfer: Transfer = { request, response, parameters, signal: this.#whileAwaited(response) }
     if (isDownload) return await download(this.#files, transfer)
-    await this.#actions.change(visitor, name, { path: parameters.get('path') }, () => upload(this.#files, transfer))
+    await this.#actions.change(visitor, name, { path: parameters.get('path') }, () =>
+      upload(this.#system, this.#files, transfer),
+    )
     answer(response, 200, null)
   }
 

@@ -41,10 +41,10 @@ describe('the commands of collection', () => {
     }
 
     assert.equal(await done('undelete', '/folder/notes', '--as', 'old'), 'Brought back the file /folder/old.\n')
-    await done('rm', '/folder')
+    await done('rm', '-r', '/folder')
     assert.equal(await done('undelete', '/folder'), 'Brought back the folder /folder.\n')
     assert.match(await done('collect'), /^kept +2 /m)
-    await done('rm', '/folder')
+    await done('rm', '-r', '/folder')
     assert.equal(await done('collect', '--set-grace', '1s'), 'The time of grace is 1 s.\n')
     assert.equal(isOnDisk(), true)
     await until(() => done('collect').then(() => !isOnDisk()), 'the bytes have left the disk', 60_000)

@@ -151,6 +151,41 @@ describe('a new name that could mislead', () => {
   })
 })
 
+describe('a command that destroys', () => {
+  it('takes a folder with contents only with -r, and a name without * only as itself', async () => {
+    await store('/careful', { 'full/file': 'x', 'run1.csv': 'x', '2/file': 'x' })
+    await system.files.mkdir('/careful/empty')
+    const names = ['full/', 'empty', 'run[1].csv', 'run?.csv', 'run{1,2}.csv', '[2024]/*']
+    const said = await failed('rm', ...names.map((name) => `/careful/${name}`))
+    assert.match(said, /add --glob[^]*\/careful\/full is a folder.\nnext: Add -r/)
+    assert.deepEqual(await storedIn('/careful'), ['2', '2/file', 'full', 'full/file', 'run1.csv'])
+  })
+
+  it('leaves what is write-protected, unless it is forced', slow, async () => {
+    await store('/kept', { other: 'new', 'tree/a': 'a' })
+    await system.files.put('/kept/tree/raw', 'old', { mode: 0o444 })
+    await system.files.mkdir('/kept/closed', { mode: 0o555 })
+    write('kept', { other: 'new', raw: 'old' })
+    fs.chmodSync(local('kept/raw'), 0o444)
+    const commands = [
+      ['get', '/kept/other', 'kept/raw'],
+      ['put', 'kept/other', '/kept/closed/'],
+      ['put', 'kept/other', '/kept/tree/raw'],
+      ['cp', '/kept/other', '/kept/tree/raw'],
+      ['mv', '--replace', '/kept/other', '/kept/tree/raw'],
+      ['rm', '-r', '/kept/tree', '/kept/closed'],
+    ]
+    for (const args of commands) assert.match(await failed(...args), /is write-protected.*\nnext: Add --force/)
+    assert.deepEqual(await storedIn('/kept'), ['closed', 'other', 'tree', 'tree/a', 'tree/raw'])
+    assert.deepEqual(
+      [await system.files.text('/kept/tree/raw'), fs.readFileSync(local('kept/raw'), 'utf8')],
+      ['old', 'old'],
+    )
+    for (const args of commands) await done(...args, '--force')
+    assert.deepEqual([await storedIn('/kept'), fs.readFileSync(local('kept/raw'), 'utf8')], [[], 'new'])
+  })
+})
+
 describe('a private folder', () => {
   it('and its private files stay so in a copy, also where the target exists', async () => {
     await store('/private', { 'inner/secret': '', 'inner/open': '' })
@@ -497,7 +532,7 @@ describe('files in the system', () => {
     assert.equal(await done('tree', '/glob/in'), '/glob/in\n├── d.txt  4 B\n└── deep/\n    └── a.txt  5 B\n')
     assert.equal(await done('du', '/glob'), 'SIZE  FILES  PATH\n15 B      5  /glob\n 9 B      2  /glob/in\n')
     assert.match(await failed('rm', '/glob/*.pdf'), /\/glob\/\*\.pdf does not exist, and matches nothing/)
-    assert.match(await failed('mv', '/glob/?.{txt,md}', '/glob/in/deep'), /deep\/a\.txt exists already/)
+    assert.match(await failed('mv', '--glob', '/glob/?.{txt,md}', '/glob/in/deep'), /deep\/a\.txt exists already/)
     await done('mv', '--replace', '/glob/a.txt', '/glob/in/deep/')
     assert.equal(await done('cat', '/glob/in/deep/*'), '122')
     assert.match(await failed('rm', '/glob/in/*'), /\/glob\/in\/deep is a folder/)

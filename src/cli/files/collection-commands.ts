@@ -1,6 +1,7 @@
 /** What `cardumen collect`, `undelete` and `usage` do and print. */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
+import { ChangeGuard } from '../../http/dav/change-guard.ts'
 import {
   collect,
   type CollectedFile,
@@ -133,9 +134,11 @@ export async function undelete(options: UndeleteCommandOptions, path: string | u
     throw new CardumenError('option-invalid', 'Give the path of what to bring back.')
   await using system = await joinExisting(options)
   if (path !== undefined && options.list !== true) {
-    const restored = await atListedPath(path, (meant) =>
-      system.files.undelete(meant, { version, as, overwrite, skipDiscarded }),
-    )
+    const guard = new ChangeGuard(system, system.files, { hint: 'Bring it back under another name, with --as.' })
+    const restored = await atListedPath(path, async (meant) => {
+      if (overwrite === true) await guard.checkRestore(meant, as)
+      return await system.files.undelete(meant, { version, as, overwrite, skipDiscarded })
+    })
     if (json) return print(JSON.stringify(restored))
     print(`Brought back the ${restored.kind} ${oneLine(restored.path)}.`)
     if (restored.sizeBytes === 0 && version === undefined)

@@ -3,6 +3,7 @@ import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
 import { copiesDefault, copiesMax } from '../../services/files/interface.ts'
 import { argument, defineCommand, option, wholeNumber } from '../shell/command.ts'
+import { forceOption } from '../shell/forcing.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinExisting, joinOrCreate } from '../shell/joined.ts'
 import { checkedPath, patternHelp, splitTarget } from '../../admin/path-text.ts'
@@ -18,7 +19,8 @@ const copiesOption = option(
 const targetHelp = `
 If the target ends with "/", or there are several sources, it is a folder in which
 each source keeps its name. Otherwise it is the new name of the source; a single
-file also goes into a folder that exists. Files at the target are replaced.`
+file also goes into a folder that exists. Files at the target are replaced,
+unless they are write-protected.`
 const exitCodes = '0 all files are at the target, 1 some are not, 2 wrong usage, 3 there is no system.'
 
 export const putCommand = defineCommand({
@@ -32,6 +34,7 @@ export const putCommand = defineCommand({
     recursiveOption,
     option('-L, --follow', 'follow symbolic links inside folders'),
     option('--links', 'store symbolic links inside folders as links').conflicts('follow'),
+    forceOption,
     copiesOption,
     jsonLinesOption,
   ],
@@ -63,6 +66,7 @@ export const getCommand = defineCommand({
       'the target on this machine (default: "."), or "-" for stdout; more paths may come before it',
     ),
     recursiveOption,
+    forceOption,
     jsonLinesOption,
   ],
   notes: [targetHelp, patternHelp],
@@ -92,6 +96,7 @@ export const cpCommand = defineCommand({
     argument('<from>', 'a file or folder, or a pattern'),
     argument('<to...>', 'the target; more sources may come before it'),
     recursiveOption,
+    forceOption,
     copiesOption,
     jsonLinesOption,
   ],

@@ -7,10 +7,24 @@
  */
 import { hash, randomUUID } from 'node:crypto'
 import { constants, type Stats } from 'node:fs'
-import { type FileHandle, lstat, mkdir, open, readlink, realpath, rename, rm, stat, symlink } from 'node:fs/promises'
+import {
+  access,
+  type FileHandle,
+  lstat,
+  mkdir,
+  open,
+  readlink,
+  realpath,
+  rename,
+  rm,
+  stat,
+  symlink,
+} from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
+import { isProtected, protectedError } from '../../admin/protected-files.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Files, FileStat } from '../../services/files/interface.ts'
+import { forceHint } from '../shell/forcing.ts'
 import { isSystemError, wrongKind } from '../shell/print-failure.ts'
 import { pathWithin } from '../../admin/path-text.ts'
 import { hashOf } from './local-reading.ts'
@@ -18,7 +32,7 @@ import { continuedBytesMin, type FileJob, type Outcome } from './file-transfer.t
 
 type Job = FileJob<FileStat>
 
-const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_RDWR } = constants
+const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_RDWR, W_OK } = constants
 const pathBytesMax = 4_096
 
 /** The owner gets all permissions, since the folder is about to be filled. */
@@ -40,11 +54,11 @@ export async function presentAt(path: string, followsLinks: boolean): Promise<St
   }
 }
 
-export async function download(files: Files, job: Job): Promise<Outcome> {
+export async function download(files: Files, job: Job, isForced = false): Promise<Outcome> {
   const { file, target, isTargetNamed } = job
   const facts = { sizeBytes: file.sizeBytes, digest: file.digest }
   try {
-    if (file.isSymbolicLink === true) return { ...facts, isUnchanged: await writeLink(files, job) }
+    if (file.isSymbolicLink === true) return { ...facts, isUnchanged: await writeLink(files, job, isForced) }
     const present = await presentAt(target, isTargetNamed)
     if (present === undefined) return { ...facts, continuedBytes: await replace(files, job, target, undefined) }
     if (present.isDirectory()) throw wrongKind(target, 'a folder, not a file')
@@ -56,6 +70,7 @@ export async function download(files: Files, job: Job): Promise<Outcome> {
     }
     const path = isTargetNamed ? await realpath(target) : target
     if (await isSame(job, path, present)) return { ...facts, isUnchanged: true }
+    if (!isForced) await checkWritable(target, present)
     return { ...facts, continuedBytes: await replace(files, job, path, present.isFile() ? present.mode : undefined) }
   } catch (error) {
     // Name the target in the error, which would otherwise name the partial file, or no file at all.
@@ -63,8 +78,19 @@ export async function download(files: Files, job: Job): Promise<Outcome> {
   }
 }
 
+/** A rename would replace even a file that `cp` cannot open. Root can open any, so the mode counts too. */
+async function checkWritable(path: string, present: Stats): Promise<void> {
+  if (!present.isFile()) return
+  const isRefused = await access(path, W_OK).then(
+    () => false,
+    (error: unknown) => isSystemError(error) && error.code === 'EACCES',
+  )
+  if (isRefused || isProtected(present)) throw protectedError(path, forceHint)
+}
+
 /** Resolves to true if the link is there already. */
-async function writeLink(files: Files, { file, target, isTargetNamed, signal }: Job): Promise<boolean> {
+async function writeLink(files: Files, job: Job, isForced: boolean): Promise<boolean> {
+  const { file, target, isTargetNamed, signal } = job
   const bytes = Buffer.from(await files.read(file.capability, { sizeBytes: pathBytesMax, signal }))
   if (bytes.includes(0)) throw wrongKind(target, 'a symbolic link whose target is not a valid path, and was left out')
   const present = await presentAt(target, false)
@@ -73,6 +99,7 @@ async function writeLink(files: Files, { file, target, isTargetNamed, signal }: 
     // A link that the user names, such as /dev/stdout, stands for what it leads to.
     if (isTargetNamed) throw wrongKind(target, 'another symbolic link', 'Remove it first.')
   } else if (present?.isFile() === false) throw wrongKind(target, 'not a file, so a symbolic link cannot replace it')
+  if (present !== undefined && !isForced) await checkWritable(target, present)
   const partial = pathWithin(dirname(target), `.cardumen-${randomUUID()}.part`)
   await symlink(bytes, partial)
   try {

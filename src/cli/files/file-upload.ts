@@ -25,9 +25,12 @@ export interface UploadOptions {
   readonly follow?: boolean
   /** False for a shared store, where an upload with a name would first be copied to this machine's disk. */
   readonly canContinue?: boolean
+  /** Throws if the target must stay as it is. It is not called for a target that is unchanged. */
+  readonly checkWrite?: (path: string, present: Stat | undefined) => Promise<void>
 }
 
-export async function upload(files: Files, job: Job, { copies, follow, canContinue }: UploadOptions): Promise<Outcome> {
+export async function upload(files: Files, job: Job, given: UploadOptions): Promise<Outcome> {
+  const { copies, follow, canContinue, checkWrite } = given
   const { source, target, signal } = job
   const present = await storedAt(files, target)
   if (present?.kind === 'folder') throw wrongKind(target, 'a folder, not a file')
@@ -37,12 +40,16 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
     onProgress: (doneBytes) => job.onProgress(doneBytes),
     signal,
   }
-  if (job.file === 'stream') return await putStream(files, job, streamOf(source), options)
+  if (job.file === 'stream') {
+    await checkWrite?.(target, present)
+    return await putStream(files, job, streamOf(source), options)
+  }
   if (job.file === 'link') {
     const bytes = await readlink(source, 'buffer')
     const digest = hash('sha256', bytes)
     if (present?.kind === 'file' && present.isSymbolicLink === true && present.digest === digest)
       return { ...present, isUnchanged: true }
+    await checkWrite?.(target, present)
     return await files.put(target, bytes, { ...options, isSymbolicLink: true })
   }
   // The file may have been replaced by a link or a pipe since its folder was read.
@@ -60,6 +67,7 @@ export async function upload(files: Files, job: Job, { copies, follow, canContin
     if (copies !== undefined && copies !== present.copies) await files.setCopies(target, copies)
     return { ...present, isUnchanged: true }
   }
+  await checkWrite?.(target, present)
   const sizeBytes = Number(stats.size)
   let continuedBytes = 0
   const piecesFrom = (offset: number): AsyncIterable<Uint8Array> => {

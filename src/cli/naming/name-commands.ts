@@ -4,13 +4,14 @@
  * Each checks its arguments before it joins the system, and prints nothing if it succeeds, except a warning about
  * a new name that could mislead.
  */
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { fileNameOf, markedName, plainFormOf, rowPathOf } from '../../services/files/inspect.ts'
 import type { Row } from '../../services/naming/directory/client.ts'
 import { nameOf } from '../../services/naming/directory/interface.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, option, type StandardOptions } from '../shell/command.ts'
+import { forceOption, guardOf } from '../shell/forcing.ts'
 import { Failures, folderRefused } from '../shell/print-failure.ts'
 import { allMatchesOf, fileOf, meantPath, meantRowPath, outermost } from '../shell/typed-paths.ts'
 import { joinExisting, joinOrCreate } from '../shell/joined.ts'
@@ -148,17 +149,21 @@ interface RmOptions extends StandardOptions {
   readonly recursive?: boolean
 }
 
+const globOption = option('--glob', 'take ?, [a-z] and {a,b} as a pattern also in a name without *')
+
 export const rmCommand = defineCommand({
   name: 'rm',
   summary: 'remove names from their directories',
   description:
-    'Removes the name. The object stays: anyone who holds a capability for it can still use it.\nWith --destroy, the object is destroyed first, and the name is removed only if that succeeded. It also destroys the state that a removed name has left.',
+    'Removes the name. The object stays: anyone who holds a capability for it can still use it. A folder that is not empty needs -r.\nWith --destroy, the object is destroyed first, and the name is removed only if that succeeded. It also destroys the state that a removed name has left.',
   inputs: [
     argument('<path...>', 'names to remove, or patterns'),
     option('-r, --recursive', 'also empty and destroy directories, unless they have a name elsewhere').conflicts(
       'destroy',
     ),
     option('--destroy', 'destroy the object too; a directory must be empty'),
+    forceOption,
+    globOption,
   ],
   notes: [patternHelp],
   examples: [
@@ -170,9 +175,13 @@ export const rmCommand = defineCommand({
     for (const path of given) checkedPath(path)
     await using system = await joinExisting(options)
     const failures = new Failures()
-    const { paths, isPattern } = await allMatchesOf(system, given, failures)
+    const { paths, isPattern } = await allMatchesOf(system, given, failures, { needsStar: options.glob !== true })
+    const guard = await guardOf(system, options)
     for (const path of options.recursive === true ? outermost(paths) : new Set(paths))
-      await failures.attempt(path, () => remove(system, path, options, isPattern))
+      await failures.attempt(path, async () => {
+        await guard.checkRemoval(path, options.recursive === true)
+        await remove(system, path, options, isPattern)
+      })
     return failures.exitCode
   },
 })
@@ -192,8 +201,18 @@ async function remove(system: System, path: string, options: RmOptions, isPatter
     await system.directory.remove(rowPath, { expected: found.version })
   } else if (options.recursive === true || (await isFile(system, path)))
     await system.files.remove(path, { recursive: options.recursive })
-  else if (isPattern && (await presentRow(system, rowPath)).isDirectory) throw folderRefused(path)
-  else await system.directory.remove(rowPath)
+  else if (!(await isOwnFolder(system, rowPath))) await system.directory.remove(rowPath)
+  else if (isPattern) throw folderRefused(path)
+  else
+    await system.files.remove(path).catch((error: unknown) => {
+      throw isCardumenError(error, 'directory-not-empty') ? folderRefused(path) : error
+    })
+}
+
+/** False for a name that is missing or hidden, which the removal itself reports. */
+async function isOwnFolder(system: System, rowPath: string): Promise<boolean> {
+  const found = await system.directory.lookup(rowPath).catch(recoverWith(undefined, 'name-unknown', 'access-refused'))
+  return found !== undefined && (await (await system.internals.fileStore()).isOwnFolder(found.capability))
 }
 
 export const mvCommand = defineCommand({
@@ -205,6 +224,8 @@ export const mvCommand = defineCommand({
     argument('<from>', 'existing name, or a pattern'),
     argument('<to...>', 'new name; more existing names may come before it'),
     option('--replace', 'let a file replace another file; the name keeps only the rights that both gave'),
+    forceOption,
+    globOption,
   ],
   notes: [patternHelp],
   examples: [
@@ -217,7 +238,8 @@ export const mvCommand = defineCommand({
     for (const path of [...sources, given]) checkedPath(path)
     await using system = await joinExisting(options)
     const failures = new Failures()
-    const { paths, isPattern } = await allMatchesOf(system, sources, failures)
+    const { paths, isPattern } = await allMatchesOf(system, sources, failures, { needsStar: options.glob !== true })
+    const guard = await guardOf(system, options)
     const isInto = given.endsWith('/') || isPattern || sources.length > 1
     const moved = new Set<string>()
     for (const source of outermost(paths))
@@ -227,6 +249,9 @@ export const mvCommand = defineCommand({
         // A name may be renamed to the other Unicode form of itself, which would otherwise stand for the source.
         const to = meant === source && !isInto ? pathWithin(folderOf(source), otherNameOf(source, given)) : meant
         const target = isInto ? pathWithin(to, lastName(source)) : to
+        const present = await guard.statOf(target)
+        await guard.checkMove(source)
+        if (present === undefined || options.replace === true) await guard.checkWrite(target, present)
         // Of two sources with the same name, the second must not replace the first.
         if (isOfFile)
           await system.files.move(source, target, { overwrite: options.replace === true && !moved.has(target) })

@@ -26,6 +26,11 @@ import type { Failures } from './print-failure.ts'
 
 const patternCharacters = /[*?[{]/
 
+export interface MatchOptions {
+  /** True: only a name with `*` is a pattern, since real names such as `run[1].csv` have the other characters too. */
+  readonly needsStar?: boolean
+}
+
 /**
  * A name stands for itself if it exists. Otherwise it may be written with escapes, as listings show it, or have its accents
  * in another Unicode form than the stored name.
@@ -73,20 +78,34 @@ export interface Matches {
  * @param failures - gets the objects that a pattern would look into, but that do not answer.
  * @throws CardumenError `name-unknown` if a pattern matches nothing. A plain path is returned even if it does not exist.
  */
-export async function matchesOf(system: System, given: string, failures: Failures): Promise<Matches> {
+export async function matchesOf(
+  system: System,
+  given: string,
+  failures: Failures,
+  { needsStar = false }: MatchOptions = {},
+): Promise<Matches> {
   const path = await meantPath(system, given)
   if (!patternCharacters.test(path) || (await exists(system, path))) return { paths: [path], isPattern: false }
-  const search: Search = { system, needsFolder: given.endsWith('/'), entered: new Set(), missed: new Map() }
+  const search: Search = { system, needsStar, needsFolder: given.endsWith('/'), entered: new Set(), missed: new Map() }
   const paths = [...new Set(await Array.fromAsync(matchesBelow(search, '/', fileNamesIn(path))))]
   for (const [missed, error] of search.missed) failures.add(missed, notReached(missed, error))
   if (paths.length > 0 || search.missed.size > 0) return { paths, isPattern: true }
-  throw new CardumenError('name-unknown', `${visible(given)} does not exist, and matches nothing.`)
+  const mayNeedGlob = needsStar && fileNamesIn(path).some((name) => patternCharacters.test(name) && !name.includes('*'))
+  throw new CardumenError('name-unknown', `${visible(given)} does not exist, and matches nothing.`, {
+    hint: mayNeedGlob ? 'If you mean a pattern, add --glob. Without it, only a name with * is one.' : undefined,
+  })
 }
 
 /** The matches of several arguments. An argument that fails is reported, and the others go on. */
-export async function allMatchesOf(system: System, given: readonly string[], failures: Failures): Promise<Matches> {
+export async function allMatchesOf(
+  system: System,
+  given: readonly string[],
+  failures: Failures,
+  options?: MatchOptions,
+): Promise<Matches> {
   const all: Matches[] = []
-  for (const each of given) await failures.attempt(each, async () => all.push(await matchesOf(system, each, failures)))
+  for (const each of given)
+    await failures.attempt(each, async () => all.push(await matchesOf(system, each, failures, options)))
   return { paths: all.flatMap(({ paths }) => paths), isPattern: all.some(({ isPattern }) => isPattern) }
 }
 
@@ -113,6 +132,7 @@ export function identityOf(capability: Capability): string {
 
 interface Search {
   readonly system: System
+  readonly needsStar: boolean
   readonly needsFolder: boolean
   /** The folders that `**` has entered, each with the number of parts left, so that loops end. */
   readonly entered: Set<string>
@@ -129,7 +149,7 @@ async function* matchesBelow(search: Search, path: string, parts: readonly strin
   }
   const literal = await storedPathOf(system.directory, pathWithin(path, part))
   if (await exists(system, literal)) return yield* matchesBelow(search, literal, rest)
-  if (!patternCharacters.test(part)) return
+  if (!(search.needsStar ? part.includes('*') : patternCharacters.test(part))) return
   const folder = await system.files.withoutHashing().stat(path)
   if (folder.kind !== 'folder') return
   const isDeep = part === '**'

@@ -9,6 +9,7 @@ import { byName } from '../../admin/shown-members.ts'
 import { checkedPath, folderOf, lastName } from '../../admin/path-text.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
+import { ChangeGuard } from '../../http/dav/change-guard.ts'
 import { objectOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { repair, type RepairOptions } from '../../services/files/client.ts'
@@ -110,7 +111,11 @@ export function filesOperations({ system, capability }: ConsoleContext) {
 
     undelete: change(
       objectOf({ path, version: wholeNumber(), as: name, overwrite: optional(truth()) }),
-      async ({ path: given, ...options }) => markedPath((await files.undelete(checkedPath(given), options)).path),
+      async ({ path: given, ...options }) => {
+        const removed = checkedPath(given)
+        if (options.overwrite === true) await new ChangeGuard(system, files).checkRestore(removed, options.as)
+        return markedPath((await files.undelete(removed, options)).path)
+      },
     ),
   }
 }

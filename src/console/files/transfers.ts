@@ -2,11 +2,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { checkedPath } from '../../admin/path-text.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { ChangeGuard } from '../../http/dav/change-guard.ts'
 import { sendPieces } from '../../http/dav/dav-exchange.ts'
 import { Refusal } from '../../http/http-failure.ts'
 import { parsedBody, piecesOf } from '../../http/request-body.ts'
 import { markedPath } from '../../services/files/inspect.ts'
 import type { Files } from '../../services/files/interface.ts'
+import type { System } from '../../services/system.ts'
 
 export interface Transfer {
   readonly request: IncomingMessage
@@ -17,7 +19,8 @@ export interface Transfer {
 }
 
 /** Stores the body at `path`, and creates the folders above it. Only with `overwrite` may a file be there already. */
-export async function upload(files: Files, { request, response, parameters, signal }: Transfer): Promise<void> {
+export async function upload(system: System, files: Files, transfer: Transfer): Promise<void> {
+  const { request, response, parameters, signal } = transfer
   const path = checkedPath(parameters.get('path') ?? '')
   // What is left of the body would be stored as an empty file.
   if (parsedBody(request) !== undefined)
@@ -27,6 +30,8 @@ export async function upload(files: Files, { request, response, parameters, sign
       'A body parser of the server has read the file. Mount the console before it.',
     )
   const expected = parameters.has('overwrite') ? undefined : 'absent'
+  const guard = new ChangeGuard(system, files)
+  await guard.checkWrite(path, await guard.statOf(path))
   try {
     await files.put(path, piecesOf(request, response), { expected, parents: true, signal })
   } catch (cause) {

@@ -11,6 +11,7 @@ import { choiceOf, type Exchange, headerOf, sendStatus } from './dav-exchange.ts
 import type { Lock, Locks } from './dav-lock-table.ts'
 import { timeOfSeconds } from './times.ts'
 import {
+  checkUnprotected,
   childOf,
   type Existing,
   existing,
@@ -71,6 +72,7 @@ export async function onMkcol(exchange: Exchange, resource: Resource): Promise<v
     throw new Refusal(415, 'input-refused', 'MKCOL takes no body.')
   if (resource.stat !== undefined) throw exists
   const parent = writableParentOf(resource)
+  checkUnprotected(parent)
   const locks = await checkConditions(exchange, resource)
   for (const each of [parent, resource]) checkUnlocked(exchange, locks, each)
   await exchange.files.mkdir(pathOf(resource)).catch((error: unknown) => {
@@ -158,6 +160,7 @@ async function repeatedOnClash(
 async function checkPut(exchange: Exchange, resource: Resource): Promise<void> {
   if (resource.stat?.kind === 'folder') throw new Refusal(405, 'wrong-kind', `${pathOf(resource)} is a folder.`)
   const parent = writableParentOf(resource)
+  checkUnprotected(resource.stat === undefined ? parent : resource)
   const locks = await checkConditions(exchange, resource)
   checkUnlocked(exchange, locks, resource)
   if (resource.stat === undefined) checkUnlocked(exchange, locks, parent)
@@ -178,9 +181,11 @@ async function checkRemoval(
   { keepsContents = false } = {},
 ): Promise<readonly Lock[]> {
   checkUnlocked(exchange, locks, writableParentOf(resource))
+  checkUnprotected(resource.parent)
   if (keepsContents && locks.all.length === 0) return []
   const subtree = await subtreeOf(exchange.files, resource)
   checkUnlocked(exchange, locks, resource, subtree)
+  if (!keepsContents) checkUnprotected(subtree.firstProtected)
   if (!keepsContents && subtree.hasLoop) throw loop(resource)
   // Clients do not see other objects, so such a folder may look empty, and a sync would remove it.
   if (!keepsContents && subtree.hasOthers)
@@ -213,6 +218,7 @@ async function makeRoom(
   target: Resource,
 ): Promise<{ readonly replaced?: Stat; readonly masksMax?: Masks | undefined }> {
   if (source.stat.kind === 'file' && target.stat?.kind === 'file') {
+    checkUnprotected(target)
     checkUnlocked(exchange, locks, target)
     return { replaced: target.stat }
   }

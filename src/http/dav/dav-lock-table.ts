@@ -60,7 +60,7 @@ export class Locks {
     return found
   }
 
-  within({ folders }: Subtree): readonly Lock[] {
+  within({ folders }: Pick<Subtree, 'folders'>): readonly Lock[] {
     return this.all.filter(({ target }) => folders.has(folderIn(target)))
   }
 }

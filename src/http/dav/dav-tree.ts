@@ -4,6 +4,7 @@
  * Gateways and clients may start at different directories, so paths do not identify anything. Locks and properties refer
  * to the objects on a path instead.
  */
+import { isProtected, protectedError } from '../../admin/protected-files.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
@@ -28,6 +29,8 @@ export interface Subtree {
   readonly hasLoop: boolean
   /** Whether it has services, queues or other objects that WebDAV does not show. */
   readonly hasOthers: boolean
+  /** The first file or folder in it that is write-protected. */
+  readonly firstProtected: Resource | undefined
 }
 
 /**
@@ -64,8 +67,10 @@ export async function* membersOf(files: Files, folder: Resource): AsyncGenerator
 
 export async function subtreeOf(files: Files, top: Resource): Promise<Subtree> {
   const subtree = { folders: new Set<string>(), hasLoop: false, hasOthers: false }
+  let firstProtected: Resource | undefined
   const visit = async (resource: Resource): Promise<void> => {
     if (resource.stat?.unreachable !== undefined) throw resource.stat.unreachable
+    if (isProtected(resource.stat ?? {})) firstProtected ??= resource
     subtree.hasOthers ||= resource.stat?.kind === 'other'
     if (resource.stat?.kind !== 'folder') return
     if (isLoop(resource) || subtree.folders.has(idOf(resource.stat))) return void (subtree.hasLoop = true)
@@ -74,7 +79,7 @@ export async function subtreeOf(files: Files, top: Resource): Promise<Subtree> {
       await visit(childOf(resource, stat.name, stat))
   }
   await visit(top)
-  return subtree
+  return { ...subtree, firstProtected }
 }
 
 export function childOf(parent: Resource, name: string, stat: Stat | undefined): Resource {
@@ -136,6 +141,11 @@ export function checkMayModify(resource: Resource): void {
     hasRights(capability.rights, rights.modify) &&
     Capability.partsOf(capability).caveats.every((each) => each.kind !== 'operations' || each.names.includes('replace'))
   if (!mayModify) throw new Refusal(403, 'right-missing', `This needs the right modify for ${pathOf(resource)}.`)
+}
+
+/** @throws CardumenError `access-refused`. */
+export function checkUnprotected(resource: Resource | undefined): void {
+  if (resource?.stat !== undefined && isProtected(resource.stat)) throw protectedError(pathOf(resource))
 }
 
 export function loop(resource: Resource): Refusal {

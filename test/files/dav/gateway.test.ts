@@ -420,6 +420,32 @@ describe('a WebDAV gateway', () => {
     await assert.rejects(breakDavLocks(system, left), { code: 'name-unknown' })
   })
 
+  it('leaves what is write-protected', async () => {
+    await put('/guarded/other')
+    await system.files.put('/shared/guarded/raw', 'old', { mode: 0o444 })
+    for (const [method, path] of [
+      ['PUT', '/guarded/raw'],
+      ['DELETE', '/guarded/raw'],
+      ['DELETE', '/guarded/'],
+      ['COPY', '/guarded/other'],
+      ['MOVE', '/guarded/other'],
+    ] as const)
+      assert.equal(await client.status(method, path, { destination: '/guarded/raw' }), 403, `${method} ${path}`)
+    assert.equal(await system.files.text('/shared/guarded/raw'), 'old')
+  })
+
+  it('has the commands respect a lock, until it is broken as they say', slow, async () => {
+    await put('/edited/plan', 'old')
+    await client.send('LOCK', '/edited/plan', {}, lockInfo)
+    const { stderr } = await sandbox.shell(
+      'echo new | cardumen put - /shared/edited/plan; cardumen rm -rf /shared/edited; cardumen mv /shared/edited/plan /plan',
+    )
+    assert.equal(stderr.match(/is locked by a WebDAV client/g)?.length, 3, stderr)
+    assert.equal(await system.files.text('/shared/edited/plan'), 'old')
+    await sandbox.shell(`${/cardumen dav .*/.exec(stderr)?.[0]} && printf new | cardumen put - /shared/edited/plan`)
+    assert.equal(await system.files.text('/shared/edited/plan'), 'new')
+  })
+
   it('answers 507 when the disk is full, also in the middle of an upload', async (test) => {
     await put('/full')
     for (const step of ['openDraft', 'commit'] as const)
