@@ -186,6 +186,30 @@ describe('a command that destroys', () => {
   })
 })
 
+describe('a symbolic link', () => {
+  it('gives the contents behind it, or an error, and stays a link inside a folder', async () => {
+    await store('/linked', { 'runs/42.csv': '42' })
+    const links = {
+      latest: 'dir/../runs/./42.csv',
+      dir: 'runs',
+      gone: 'x',
+      up: '../../x',
+      loop: 'loop',
+      abs: '/linked',
+    }
+    for (const [name, target] of Object.entries(links))
+      await system.files.put(`/linked/${name}`, target, { isSymbolicLink: true })
+    const paths = ['latest', 'dir/42.csv', 'gone', 'up', 'loop', 'abs'].map((name) => `/linked/${name}`)
+    const { stdout, stderr } = await sandbox.run(['cat', ...paths])
+    assert.deepEqual([stdout, stderr.match(/leads through a symbolic link/g)?.length], ['4242', 4])
+    await done('cp', '/linked/latest', '/linked/dir')
+    assert.equal(await system.files.text('/linked/runs/latest'), '42')
+    for (const path of ['/linked', '/linked/latest']) await done('get', '-r', path, 'linked/')
+    assert.equal(fs.readlinkSync(local('linked/linked/latest')), links.latest)
+    assert.equal(fs.readFileSync(local('linked/latest'), 'utf8'), '42')
+  })
+})
+
 describe('a private folder', () => {
   it('and its private files stay so in a copy, also where the target exists', async () => {
     await store('/private', { 'inner/secret': '', 'inner/open': '' })

@@ -1,6 +1,7 @@
 /** What `cat`, `get … -`, `stat` and `du` print. Each resolves to the exit code. */
 import process from 'node:process'
 import { plusJoined } from '../../admin/rights-text.ts'
+import { followLinks } from '../../admin/symbolic-links.ts'
 import { size } from '../../admin/units.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { shownPathOf } from '../../services/files/inspect.ts'
@@ -27,7 +28,7 @@ export async function printFiles(
   const failures = new Failures()
   for (const path of (await allMatchesOf(system, given, failures)).paths) {
     await failures.attempt(path, async () => {
-      const file = await system.files.withoutHashing().stat(path)
+      const { stat: file } = await followLinks(system.files.withoutHashing(), path)
       if (file.kind !== 'file') throw wrongKind(path, file.kind === 'folder' ? 'a folder, not a file' : 'not a file')
       const start = offset < 0 ? Math.max(0, file.sizeBytes + offset) : offset
       for await (const piece of system.files.stream(file.capability, { offset: start, sizeBytes: length })) {

@@ -6,6 +6,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Files, FileStat, Stat } from '../../services/files/interface.ts'
 import { pathWithin } from '../../admin/path-text.ts'
+import { followLinks } from '../../admin/symbolic-links.ts'
 import { folderRefused, wrongKind } from '../shell/print-failure.ts'
 import type { Source } from './file-transfer.ts'
 import { identityOf, notReached } from '../shell/typed-paths.ts'
@@ -13,6 +14,8 @@ import { identityOf, notReached } from '../shell/typed-paths.ts'
 interface Walk {
   readonly files: Files
   readonly recursive: boolean
+  /** True: a source that is a symbolic link stands for what it leads to. Links inside folders always stay links. */
+  readonly followsLinks?: boolean
   /** The identities of the folders that the command writes to. Reading them too would never end. */
   readonly written?: ReadonlySet<string>
 }
@@ -20,7 +23,8 @@ interface Walk {
 export async function* storedSources(paths: readonly string[], walk: Walk): AsyncGenerator<Source<FileStat>> {
   for (const path of paths) {
     try {
-      yield* sourcesAt(await walk.files.stat(path), path, '', walk, new Map())
+      const stat = walk.followsLinks === true ? (await followLinks(walk.files, path)).stat : await walk.files.stat(path)
+      yield* sourcesAt(stat, path, '', walk, new Map())
     } catch (error) {
       yield { kind: 'failure', path, below: '', error }
     }

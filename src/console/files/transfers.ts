@@ -1,6 +1,7 @@
 /** Uploads and downloads, which pass through a piece at a time. The handler has admitted their requests. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { checkedPath } from '../../admin/path-text.ts'
+import { checkedPath, lastName } from '../../admin/path-text.ts'
+import { followLinks } from '../../admin/symbolic-links.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { ChangeGuard } from '../../http/dav/change-guard.ts'
 import { sendPieces } from '../../http/dav/dav-exchange.ts'
@@ -44,11 +45,11 @@ export async function upload(system: System, files: Files, transfer: Transfer): 
 export async function download(files: Files, transfer: Transfer): Promise<void> {
   const { response, parameters, signal } = transfer
   const path = checkedPath(parameters.get('path') ?? '')
-  const stat = await files.stat(path)
+  const { stat } = await followLinks(files, path)
   if (stat.kind !== 'file') throw new CardumenError('wrong-kind', `${markedPath(path)} is not a file.`)
   const headers = {
     'content-type': 'application/octet-stream',
-    'content-disposition': `attachment; filename*=UTF-8''${headerValueOf(stat.name)}`,
+    'content-disposition': `attachment; filename*=UTF-8''${headerValueOf(lastName(path))}`,
     'content-security-policy': "default-src 'none'; frame-ancestors 'none'; sandbox",
     'content-length': stat.sizeBytes,
   }

@@ -1,5 +1,6 @@
 /** The methods that change names: PUT, MKCOL, DELETE, COPY and MOVE. */
 import { buffer } from 'node:stream/consumers'
+import { followLinks } from '../../admin/symbolic-links.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { commonMasks, type Masks } from '../../services/naming/directory/client.ts'
 import type { Stat } from '../../services/files/interface.ts'
@@ -110,7 +111,7 @@ export async function onMove(exchange: Exchange, first: Resource): Promise<void>
   const { files } = exchange
   await repeatedOnClash(exchange, first, async (resource) => {
     const source = existing(resource)
-    const { kind, capability, version } = source.stat
+    const { kind, capability, version } = source.link ?? source.stat
     if (kind === 'folder') choiceOf(exchange, 'depth', ['infinity'])
     writableParentOf(source)
     const locks = await checkConditions(exchange, source)
@@ -247,7 +248,7 @@ async function copy(
   const { files, properties, signal } = exchange
   const path = pathOf(target)
   signal.throwIfAborted()
-  const masks = await files.getMasks(pathOf(source))
+  const masks = await files.getMasks(source.link ? (await followLinks(files, pathOf(source))).path : pathOf(source))
   const masksMax = masks && commonMasks(masks, limit ?? masks)
   if (source.stat.kind === 'file') {
     const expected = target.stat?.version ?? 'absent'
@@ -259,8 +260,11 @@ async function copy(
   const folder = await files.stat(path)
   made.add(idOf(folder))
   await properties.copy(source.stat, folder)
-  for await (const member of isDeep ? membersOf(files, source) : [])
-    await copy(exchange, member, childOf(target, member.stat.name, undefined), { isDeep }, made)
+  for await (const { link, ...member } of isDeep ? membersOf(files, source) : []) {
+    // As with `cp -r`, a link inside a folder is copied as a link.
+    const inner = { ...member, stat: link ?? member.stat }
+    await copy(exchange, inner, childOf(target, member.stat.name, undefined), { isDeep }, made)
+  }
 }
 
 function asksForVersion(exchange: Exchange): boolean {

@@ -5,17 +5,21 @@
  * to the objects on a path instead.
  */
 import { isProtected, protectedError } from '../../admin/protected-files.ts'
-import { recoverWith } from '../../base/cardumen-error.ts'
+import { followLinks, isLink } from '../../admin/symbolic-links.ts'
+import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
 import { pathComponentsMax } from '../../services/naming/directory/interface.ts'
-import type { Files, Stat } from '../../services/files/interface.ts'
+import type { Files, FileStat, Stat } from '../../services/files/interface.ts'
 import { Refusal } from '../http-failure.ts'
 
 /** What a path leads to. The path may end in names that do not exist. */
 export interface Resource {
   readonly names: readonly string[]
+  /** For a symbolic link to a file, it describes that file, but has the name and the version of the link. */
   readonly stat: Stat | undefined
+  /** The link itself, in that case. */
+  readonly link?: FileStat
   /** Undefined for the root. */
   readonly parent: Resource | undefined
 }
@@ -49,7 +53,22 @@ export async function locate(files: Files, root: Resource, names: readonly strin
     resource = isMeant ? childOf(resource, stat.name, stat) : child
     if (isLoop(resource)) throw loop(resource)
   }
-  return resource
+  return await followed(files, resource)
+}
+
+/** A link that does not lead to a file stays as it is. It is listed, and reading it fails with the reason. */
+async function followed<Each extends Resource>(files: Files, resource: Each): Promise<Each> {
+  const { stat: link } = resource
+  if (!isLink(link)) return resource
+  try {
+    const { stat } = await followLinks(files, pathOf(resource))
+    return stat.kind === 'file'
+      ? { ...resource, link, stat: { ...stat, name: link.name, version: link.version } }
+      : resource
+  } catch (error) {
+    if (!isCardumenError(error)) throw error
+    return resource
+  }
 }
 
 /**
@@ -61,7 +80,7 @@ export async function* membersOf(files: Files, folder: Resource): AsyncGenerator
     if (listed.unreachable?.code === 'file-changed') throw listed.unreachable
     const stat: Stat = listed.unreachable === undefined ? listed : { ...listed, kind: 'folder' }
     const member = { ...childOf(folder, stat.name, stat), stat }
-    if (stat.kind !== 'other' && !isLoop(member)) yield member
+    if (stat.kind !== 'other' && !isLoop(member)) yield await followed(files, member)
   }
 }
 
@@ -70,7 +89,7 @@ export async function subtreeOf(files: Files, top: Resource): Promise<Subtree> {
   let firstProtected: Resource | undefined
   const visit = async (resource: Resource): Promise<void> => {
     if (resource.stat?.unreachable !== undefined) throw resource.stat.unreachable
-    if (isProtected(resource.stat ?? {})) firstProtected ??= resource
+    if (isProtected(resource.link ?? resource.stat ?? {})) firstProtected ??= resource
     subtree.hasOthers ||= resource.stat?.kind === 'other'
     if (resource.stat?.kind !== 'folder') return
     if (isLoop(resource) || subtree.folders.has(idOf(resource.stat))) return void (subtree.hasLoop = true)
@@ -145,7 +164,8 @@ export function checkMayModify(resource: Resource): void {
 
 /** @throws CardumenError `access-refused`. */
 export function checkUnprotected(resource: Resource | undefined): void {
-  if (resource?.stat !== undefined && isProtected(resource.stat)) throw protectedError(pathOf(resource))
+  if (resource?.stat !== undefined && isProtected(resource.link ?? resource.stat))
+    throw protectedError(pathOf(resource))
 }
 
 export function loop(resource: Resource): Refusal {

@@ -1,10 +1,12 @@
 /** GET and HEAD: a file or one range of it, or the names in a folder as text. */
+import { followLinks, isLink } from '../../admin/symbolic-links.ts'
 import { visible } from '../../base/safe-text.ts'
+import { fileNamesIn } from '../../services/files/inspect.ts'
 import type { FileStat, ReadFileOptions } from '../../services/files/interface.ts'
 import { Refusal } from '../http-failure.ts'
 import { checkConditions, etagOf } from './conditions.ts'
 import { type Exchange, headerOf, sendPieces } from './dav-exchange.ts'
-import { existing, membersOf, type Resource } from './dav-tree.ts'
+import { existing, locate, membersOf, pathOf, type Resource } from './dav-tree.ts'
 
 const textType = 'text/plain; charset=utf-8'
 /** Only types that a browser does not run. HTML, SVG, XML and scripts are sent as plain bytes. */
@@ -32,8 +34,9 @@ export function mediaTypeOf({ names }: Resource): string {
   return typesByExtension.get(extension.toLowerCase()) ?? 'application/octet-stream'
 }
 
-export async function onGet(exchange: Exchange, resource: Resource): Promise<void> {
+export async function onGet(exchange: Exchange, located: Resource): Promise<void> {
   const { request, response } = exchange
+  const resource = hasLink(located) ? await fileBehindLinks(exchange, located) : located
   const { stat } = existing(resource)
   const isHead = request.method === 'HEAD'
   const etag = etagOf(stat)
@@ -58,6 +61,19 @@ export async function onGet(exchange: Exchange, resource: Resource): Promise<voi
   response.strictContentLength = !isHead
   // By capability, so that the bytes belong to the headers even if the name is replaced meanwhile.
   await sendPieces(exchange, range ? 206 : 200, headers, isHead ? [] : piecesOf(exchange, stat, range ?? {}))
+}
+
+/** Whether the path has a link that `locate` has not followed. */
+function hasLink(resource: Resource | undefined): boolean {
+  return resource !== undefined && (isLink(resource.stat) || hasLink(resource.parent))
+}
+
+/** A link to a folder is listed as a file, so a mirror would store the folder's names as its contents. */
+async function fileBehindLinks({ files, root }: Exchange, resource: Resource): Promise<Resource> {
+  const { path, stat } = await followLinks(files, pathOf(resource))
+  if (stat.kind !== 'file')
+    throw new Refusal(409, 'wrong-kind', `${pathOf(resource)} leads to ${path}, which is not a file.`)
+  return await locate(files, root, fileNamesIn(path))
 }
 
 /** A file without a digest can change in place. Its last piece waits for a check, so that a mixed answer is never complete. */

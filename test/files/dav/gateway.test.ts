@@ -420,6 +420,20 @@ describe('a WebDAV gateway', () => {
     await assert.rejects(breakDavLocks(system, left), { code: 'name-unknown' })
   })
 
+  it('shows a symbolic link as the file behind it, within its root, and changes only the link', async () => {
+    await put('/linked/run', 'contents')
+    for (const [name, target] of Object.entries({ latest: 'run', here: '.', out: '../../secret' }))
+      await system.files.put(`/shared/linked/${name}`, target, { isSymbolicLink: true })
+    for (const path of ['latest', 'here/run'])
+      assert.equal((await client.send('GET', `/linked/${path}`)).body, 'contents')
+    for (const path of ['out', 'here']) assert.equal(await client.status('GET', `/linked/${path}`), 409)
+    assert.equal((await client.send('PROPFIND', '/linked/', { depth: 1 })).body.match(/contentlength>8</g)?.length, 2)
+    assert.equal(await client.status('MOVE', '/linked/latest', { destination: '/linked/out' }), 204)
+    assert.equal(await system.files.text('/shared/linked/out'), 'run')
+    assert.equal(await client.status('DELETE', '/linked/out'), 204)
+    assert.deepEqual(await client.list('/linked/'), ['here', 'run'])
+  })
+
   it('leaves what is write-protected', async () => {
     await put('/guarded/other')
     await system.files.put('/shared/guarded/raw', 'old', { mode: 0o444 })
