@@ -45,7 +45,7 @@ async function textOf(capability: Capability, range = {}): Promise<string> {
 }
 
 describe('an exported folder', () => {
-  it('is listed and read as it is now, and its name goes when it is closed', async () => {
+  it('is listed and read as it is now, and its name goes on request', async () => {
     const folder = folderWith({ 'a.txt': 'first', 'sub/empty': '' })
     const exported = await exportFolder(host, folder, '/hosts/now')
     assert.deepEqual(await namesIn('/hosts/now'), ['a.txt', 'sub'])
@@ -59,7 +59,7 @@ describe('an exported folder', () => {
     await assert.rejects(textOf(first), { code: 'object-unknown' })
     await assert.rejects(capabilityAt('/hosts/now/a.txt/x'), { code: 'not-a-directory' })
     await assert.rejects(reader.directory.remove('/hosts/now/a.txt'), { code: 'right-missing' })
-    await exported.close()
+    await exported.close({ keepName: false })
     assert.deepEqual(await namesIn('/hosts'), [])
   })
 
@@ -193,7 +193,7 @@ describe('a read of an exported file fails if, after its first piece, the file i
     })
 })
 
-it('cardumen export starts again after kill -9, and removes its name when it is interrupted', slow, async () => {
+it('cardumen export starts again after kill -9, and leaves its name for rm when it is interrupted', slow, async () => {
   const started = async (text: string) => {
     const child = sandbox.start(['export', folderWith({ file: text }), '/command'])
     assert.match(String(await once(child.stderr ?? assert.fail(), 'data')), /is exported at \/command/)
@@ -211,12 +211,13 @@ it('cardumen export starts again after kill -9, and removes its name when it is 
   await assert.rejects(reader.open(DirectoryService, old).lookup({ path: ['file'] }), { code: 'object-unknown' })
   second.kill('SIGINT')
   assert.deepEqual(await once(second, 'exit'), [130, null])
+  assert.equal((await sandbox.run(['rm', '/command'])).code, 0)
   await assert.rejects(capabilityAt('/command'), { code: 'name-unknown' })
 })
 
-it('an export that keeps its name is unreachable, not absent, until the folder is exported again', async () => {
+it('an export that is closed is unreachable, not absent, until the folder is exported again', async () => {
   const folder = folderWith({ 'a.txt': 'a' })
-  await (await exportFolder(host, folder, '/restarted/docs')).close({ keepName: true })
+  await (await exportFolder(host, folder, '/restarted/docs')).close()
   await assert.rejects(Array.fromAsync(reader.files.walk('/restarted')), { code: 'address-unknown' })
   await using _again = await exportFolder(host, folder, '/restarted/docs')
   assert.equal(await reader.files.text('/restarted/docs/a.txt'), 'a')

@@ -187,11 +187,11 @@ export const exportCommand = defineCommand({
   name: 'export',
   summary: 'show a folder of this host to the system',
   description:
-    'Lets all members list and read a folder of this host as it is now, until the command is interrupted. Nothing is copied, and nothing can be changed. Symbolic links that lead outside the folder are left out.',
+    'Lets all members list and read a folder of this host as it is now, until the command is interrupted. Nothing is copied, and nothing can be changed. Symbolic links that lead outside the folder are left out.\nAfterwards the name stays, so that mirrors keep their copies; "cardumen rm" removes it.',
   inputs: [
     argument('<folder>', 'a folder of this host'),
     argument('<path>', 'its new name in the directory'),
-    option('--keep-name', 'leave the name when the command ends, so that mirrors keep their copies'),
+    option('--keep-name', 'leave the name when the command ends, which is the default').hideHelp(),
   ],
   examples: [
     ['cardumen export ./photos /photos', 'until Ctrl-C'],
@@ -202,8 +202,7 @@ export const exportCommand = defineCommand({
     using interruption = new Interruption()
     const { exportFolder } = await import('../../node/export/export-folder.ts')
     await using system = await joinOrCreate(options)
-    const exported = await exportFolder(system, folder, path)
-    await using _closing = { [Symbol.asyncDispose]: () => exported.close({ keepName: options.keepName }) }
+    await using _exported = await exportFolder(system, folder, path)
     note(`${folder} is exported at ${path}, read-only. Ctrl-C ends it.`)
     return await interruption.untilStopped(system)
   },

@@ -12,7 +12,7 @@ const retryDelayMs = 500
 
 /** The options of `ExportedFolder.close`. */
 export interface CloseExportOptions extends CloseOptions {
-  /** Leaves the name, so that readers take the folder for unreachable and not for deleted until it is exported again. */
+  /** False: removes the name too. Readers then take the folder for deleted, and a mirror deletes its copies. */
   readonly keepName?: boolean | undefined
 }
 
@@ -20,7 +20,10 @@ export interface CloseExportOptions extends CloseOptions {
 export interface ExportedFolder extends AsyncDisposable {
   /** Lets its holder list and read everything in the folder. */
   readonly capability: Capability
-  /** Removes the name, and lets running reads finish for up to 10 seconds, or `timeoutMs`. */
+  /**
+   * Lets running reads finish for up to 10 seconds, or `timeoutMs`. The name stays, and the folder is unreachable until it
+   * is exported again.
+   */
   close(options?: CloseExportOptions): Promise<void>
 }
 
@@ -59,7 +62,7 @@ async function exportOnMember(system: System, folder: string, path: string): Pro
   await enterAt(directory, names, capability)
   server.isEntered = true
   undo.move()
-  const end = async ({ keepName = false, ...options }: CloseExportOptions = {}): Promise<void> => {
+  const end = async ({ keepName = true, ...options }: CloseExportOptions = {}): Promise<void> => {
     try {
       // The name goes first: as long as the identity is served, the row cannot be that of a later export.
       if (!keepName && member.endError === undefined) await removeAt(directory, names, capability)
