@@ -1,11 +1,11 @@
 /** `cardumen token`, `host` and `drain`: admit, list, empty and remove hosts. `src/node/hosts/` and `change-drain.ts` do the work. */
 import { usageError } from '../../admin/errors.ts'
-import { isCardumenError } from '../../base/cardumen-error.ts'
+import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { LocalHost } from '../../node/daemons/local-host.ts'
 import type { Administration, TokenReport } from '../../node/hosts/administration.ts'
 import type { HostReport } from '../../node/hosts/host-rows.ts'
 import type { PasswordOptions } from '../../node/hosts/root-access.ts'
-import { isPostgresFolder, stateFolderOf } from '../../node/local/state-folder.ts'
+import { isHostFolder, isPostgresFolder, stateFolderOf } from '../../node/local/state-folder.ts'
 import {
   argument,
   type CommandDefinition,
@@ -129,29 +129,39 @@ const expelHost = defineCommand({
   name: 'expel',
   summary: 'remove another host from the system',
   description:
-    'Deletes the user of a host in etcd and ends its members, whether it is up or down. Its name becomes free.\nIf it is up, run "cardumen drain" first, so that its files get their copies elsewhere.\nIt still knows what it has read: see docs/reference/etcd-hosts.md.',
-  inputs: [argument('<name>', 'as "host ls" shows it'), passwordOption],
+    'Deletes the user of a host in etcd and ends its members, whether it is up or down. Its name becomes free.\nIt refuses if the host may have the only copy of a file.\nIt still knows what it has read: see docs/reference/etcd-hosts.md.',
+  inputs: [
+    argument('<name>', 'as "host ls" shows it'),
+    option('--force', 'even if files are lost with it'),
+    passwordOption,
+  ],
   examples: [['cardumen host expel c', 'c needs a new token to return']],
   async run(options, name: string) {
     const { enrolledHost } = await import('../../node/hosts/host-file.ts')
     if (enrolledHost(stateFolderOf(options)).name === name)
       throw usageError(`"${name}" is this host.`, 'To remove it: cardumen host leave')
     await using administration = await administer(options)
-    await auditProgramsOf(name, options)
+    await prepareExpulsion(name, options)
     await administration.expel(name)
     print(`The host "${name}" is expelled.`)
   },
 })
 
-/** A host must be expelled even if this command cannot join, as when the engine is full. */
-async function auditProgramsOf(host: string, options: StandardOptions): Promise<void> {
+/** With `force`, a host is expelled even if this command cannot join, as when the engine is full. */
+async function prepareExpulsion(host: string, options: StandardOptions & { readonly force?: boolean }): Promise<void> {
+  const { refuseOnlyCopies } = await import('./only-copies.ts')
+  const { hostReports } = await import('../../node/hosts/host-rows.ts')
   const { auditStoppedPrograms } = await import('../../node/daemons/stopped-programs.ts')
   try {
     await using system = await joinExisting(options)
+    const isKnown = (await hostReports(system.internals.member.engine)).some(({ name }) => name === host)
+    if (isKnown && options.force !== true) await refuseOnlyCopies(system, host)
     const members = system.members().filter((member) => member.host === host)
     await Promise.all(members.map((member) => auditStoppedPrograms(system, member)))
   } catch (error) {
-    if (!isCardumenError(error)) throw error
+    if (!isCardumenError(error) || error.code === 'drain-refused') throw error
+    if (options.force !== true)
+      throw restated(error, { hint: 'To expel the host although it may have the only copy of a file, add --force.' })
     note(`The audit will not show the programs that this stops: ${error.message}`)
   }
 }
@@ -160,14 +170,19 @@ const leaveHost = defineCommand({
   name: 'leave',
   summary: 'remove this host from the system',
   description:
-    'Stops the members of this host, removes it from the system, and deletes the credentials or the URL that "join" has stored, and its start at boot. It needs no password.\nRun "cardumen drain" first, so that its files get their copies elsewhere.',
-  inputs: [option('--force', 'do not contact etcd; the system lists this host until it is expelled'), passwordOption],
+    'Stops the members of this host, removes it from the system, and deletes the credentials or the URL that "join" has stored, and its start at boot. It needs no password.\nIt refuses if this host has the only copy of a file.',
+  inputs: [
+    option('--force', 'check no files, and do not contact etcd, which lists this host until it is expelled'),
+    passwordOption,
+  ],
   examples: [
     ['cardumen host leave', 'also after this host was expelled'],
     ['cardumen host leave --force', 'when etcd is gone for good'],
   ],
   async run(options) {
     const folder = stateFolderOf(options)
+    if (options.force !== true && isHostFolder(folder))
+      await (await import('./only-copies.ts')).refuseOwnOnlyCopies(options)
     const name = isPostgresFolder(folder)
       ? await (await import('./postgres-joining.ts')).leavePostgres(folder)
       : await (await import('../../node/operations/leave.ts')).leave(folder, options)

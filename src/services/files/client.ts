@@ -20,7 +20,7 @@ export type { Rechecked, Seen, SeenFile, SeenPage, SeenPutOptions } from './seen
 export { Assembly, type Part } from './assembly.ts'
 
 export { readBandwidth, setBandwidth } from './copies/repair.ts'
-export { evacuate, onlyCopiesOn, type Stranded, strandedOn } from './copies/evacuation.ts'
+export { evacuate, lostWithout, onlyCopiesOn, type Stranded, strandedOn } from './copies/evacuation.ts'
 export { repair, type RepairOptions } from './copies/repair.ts'
 export { allWantedCopies, type WantedCopies } from './copies/repair.ts'
 export { collect, type CollectedFile, type Fate } from './upkeep/collection-pass.ts'

@@ -91,6 +91,19 @@ describe('hosts', slowWithEtcd, () => {
     await assert.rejects(serve(onA, 'lasting'), { code: 'port-taken' })
   })
 
+  test('a host with the only copy of a file goes only after a drain', furtherVariant, async () => {
+    await using machines = new Machines()
+    const a = await machines.init()
+    const b = await machines.join('b')
+    await a.output(['put', import.meta.filename, '/only', '--copies', '1'])
+    await assertFails(a.run(['host', 'leave']), /only copy of 1 file.*\n.*"cardumen drain a"/)
+    await assertFails(b.run(['host', 'expel', 'a', ...machines.password]), /only copy of 1 file/)
+    await b.output(['up', '--members', '1'])
+    await a.output(['drain', 'a'])
+    await a.output(['host', 'leave'])
+    assert.match(await b.output(['cat', '/only']), /only copy/)
+  })
+
   test('a host leaves without the password, and with --force without etcd', async () => {
     await using machines = new Machines()
     const a = await machines.init()

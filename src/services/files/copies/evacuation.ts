@@ -69,6 +69,31 @@ export async function onlyCopiesOn(parts: UpkeepParts, host: string): Promise<Ma
   return sizes
 }
 
+/**
+ * Counts the contents that no other host could serve if this one went for good. If it is down, those are all that no
+ * host can serve now.
+ */
+export async function lostWithout(
+  parts: UpkeepParts,
+  name: string,
+): Promise<Omit<Stranded, 'reason'> & { readonly isUp: boolean }> {
+  const lost = { count: 0, sizeBytes: 0, isUp: true }
+  for await (const all of allWantedCopies(parts.member)) {
+    let page = await withoutShared(parts, all)
+    if (page.length === 0) continue
+    const hosts = await hostsOf(parts, undefined)
+    lost.isUp = hosts.some(({ host }) => host === name)
+    const digests = page.map(({ digest }) => digest)
+    for (const host of hosts.filter((each) => each.host === name || !each.isDrained)) {
+      const missing = new Set(await host.missing(digests, undefined))
+      page = page.filter(({ digest }) => (host.host === name ? !missing.has(digest) : missing.has(digest)))
+    }
+    lost.count += page.length
+    for (const { sizeBytes } of page) lost.sizeBytes += sizeBytes
+  }
+  return lost
+}
+
 /** Returns why some are left, if any are. A content of which no host has an intact copy is not waited for. */
 async function copyStranded(parts: UpkeepParts, host: string, signal: Signal): Promise<string | undefined> {
   let left = 0
