@@ -378,6 +378,15 @@ describe('put', () => {
     assert.deepEqual(await storedIn('/mixed'), ['in', 'in/file', 'link', 'z'])
   })
 
+  it('leaves out the state folders of Cardumen, also behind a link', async () => {
+    write('own', { paper: 'x', '.cardumen/main/postgres.json': 'secret', 'shop/.cardumen/main/host.json': 'secret' })
+    fs.symlinkSync(system.stateFolder, local('own/running'))
+    fs.symlinkSync('.cardumen/main/postgres.json', local('own/url'))
+    await done('put', '-r', '--follow', 'own', '/own')
+    assert.deepEqual(await storedIn('/own'), ['paper', 'shop'])
+    assert.match(await failed('put', '-r', 'own/.cardumen', '/own'), /is a state folder/)
+  })
+
   it('does not store a file that changes while it is read', async () => {
     write('moving', { file: new Uint8Array(16 * mebibyte) })
     await system.files.put('/moving', 'old')

@@ -7,6 +7,7 @@
 import { basename } from 'node:path'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { visible } from '../../base/safe-text.ts'
 import { signalExitCode } from '../shell/exit-code.ts'
 import { Failures } from '../shell/print-failure.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -29,6 +30,8 @@ export type Source<File> = {
   | { readonly kind: 'file'; readonly sizeBytes: number; readonly file: File }
   | { readonly kind: 'folder'; readonly mode: number | undefined }
   | { readonly kind: 'failure'; readonly error: unknown }
+  /** A state folder of Cardumen, which is left out without an error. */
+  | { readonly kind: 'state' }
 )
 
 export interface FileJob<File> {
@@ -136,6 +139,11 @@ class Transfer<File> implements Disposable {
       if (this.#isStopped) return
       if (source.below === '') refused = undefined
       if (refused !== undefined && source.path.startsWith(pathWithin(refused, ''))) continue
+      if (source.kind === 'state') {
+        this.#bar.clear()
+        note(`Left out ${visible(source.path)}, which is Cardumen's own state.`)
+        continue
+      }
       try {
         if (source.kind === 'failure') throw source.error
         if (source.below === '') top = await this.#targetOf(source)

@@ -6,10 +6,11 @@
  */
 import { isUtf8 } from 'node:buffer'
 import type { BigIntStats } from 'node:fs'
-import { lstat, readdir, stat } from 'node:fs/promises'
+import { lstat, readdir, realpath, stat } from 'node:fs/promises'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { pathWithin } from '../../admin/path-text.ts'
+import { isStateFolder, leadsIntoState } from '../../node/local/own-state.ts'
 import { folderRefused, wrongKind } from '../shell/print-failure.ts'
 import type { Source } from './file-transfer.ts'
 
@@ -20,7 +21,12 @@ interface Walk {
   readonly recursive?: boolean
   readonly follow?: boolean
   readonly links?: boolean
+  /** The real path of the running system's state folder. */
+  readonly stateFolder: string
 }
+
+/** A folder that contains a source. */
+type Above = BigIntStats & { readonly realPath: string }
 
 export async function* localSources(paths: readonly string[], walk: Walk): AsyncGenerator<Source<LocalFile>> {
   for (const path of paths) {
@@ -34,17 +40,28 @@ async function* sourcesAt(
   path: string,
   below: string,
   walk: Walk,
-  above: readonly BigIntStats[],
+  above: readonly Above[],
 ): AsyncGenerator<Source<LocalFile>> {
   try {
     const isNamed = below === ''
     const stats = await (isNamed || walk.follow === true ? stat(path, { bigint: true }) : lstat(path, { bigint: true }))
-    if (stats.isFile()) yield { kind: 'file', path, below, sizeBytes: Number(stats.size), file: 'regular' }
+    // Only a folder, or a link that is followed, can lead into a state folder.
+    const mayLeadIn = stats.isDirectory() || (!isNamed && walk.follow === true)
+    const realPath = mayLeadIn ? await realpath(path) : path
+    if (mayLeadIn && isNamed && isStateFolder(realPath, walk.stateFolder))
+      throw wrongKind(
+        path,
+        'a state folder of Cardumen, which has keys and passwords',
+        'To save a system, use "cardumen backup".',
+      )
+    if (mayLeadIn && leadsIntoState(realPath, above[0]?.realPath ?? realPath, walk.stateFolder))
+      yield { kind: 'state', path, below }
+    else if (stats.isFile()) yield { kind: 'file', path, below, sizeBytes: Number(stats.size), file: 'regular' }
     else if (stats.isDirectory()) {
       if (walk.recursive !== true) throw folderRefused(path)
       if (above.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino))
         throw wrongKind(path, 'a link to a folder that contains it, and was left out')
-      yield* folderSources(path, below, walk, [...above, stats])
+      yield* folderSources(path, below, walk, [...above, Object.assign(stats, { realPath })])
     } else if (stats.isSymbolicLink() && walk.links === true)
       yield { kind: 'file', path, below, sizeBytes: Number(stats.size), file: 'link' }
     else if (stats.isSymbolicLink())
@@ -61,7 +78,7 @@ async function* folderSources(
   path: string,
   below: string,
   walk: Walk,
-  above: readonly BigIntStats[],
+  above: readonly Above[],
 ): AsyncGenerator<Source<LocalFile>> {
   const names = await readdir(path, { encoding: 'buffer' })
   const mode = process.platform === 'win32' ? undefined : Number(above.at(-1)?.mode) & 0o777

@@ -115,7 +115,7 @@ export async function printSums(
       open.push(sum)
       sums.push(sum)
     }
-    if (source.kind === 'folder') continue
+    if (source.kind !== 'file') continue
     for (const sum of open) {
       sum.files++
       sum.sizeBytes += source.sizeBytes

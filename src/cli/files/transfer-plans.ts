@@ -1,4 +1,5 @@
 /** What `put`, `get` and `cp` each read and write. They resolve to the exit code. */
+import { realpath } from 'node:fs/promises'
 import { sep } from 'node:path'
 import { usageError } from '../../admin/errors.ts'
 import { folderOf, lastName, pathWithin } from '../../admin/path-text.ts'
@@ -39,13 +40,14 @@ export async function put(
   if (sources.includes('-') && (isInto || isTargetFolder))
     throw usageError('The input has no name, so the target must be the path of a file.', 'cardumen put - /folder/name')
   const canContinue = (await system.internals.contents.currentStore()) === 'disks'
+  const stateFolder = await realpath(system.stateFolder).catch(() => system.stateFolder)
   const guard = await guardOf(system, options)
   return await execute<LocalFile>({
     verb: 'put',
     target,
     isInto,
     isTargetFolder,
-    sources: () => localSources(sources, options),
+    sources: () => localSources(sources, { ...options, stateFolder }),
     async makeFolder(path, _, source) {
       await checkFolder(guard, path, source?.mode)
       await files.mkdir(path, { parents: true, mode: source?.mode })

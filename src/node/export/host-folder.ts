@@ -11,6 +11,7 @@ import process from 'node:process'
 import { setTimeout } from 'node:timers/promises'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { pieceBytesMax } from '../../services/files/interface.ts'
+import { isStateFolder, leadsIntoState } from '../local/own-state.ts'
 
 /** File systems take their times from a coarse clock: a second write within this time may leave no trace in them. */
 const tickMs = 20
@@ -31,7 +32,7 @@ export class HostFolder {
   readonly #root: string
   readonly #hidden: string
 
-  /** Both paths must be real. @param hidden - a folder that is treated as if it were outside. */
+  /** Both paths must be real. @param hidden - the state folder. It and those of other systems count as outside. */
   constructor(root: string, hidden: string) {
     this.#root = root
     this.#hidden = hidden
@@ -42,6 +43,7 @@ export class HostFolder {
     try {
       const path = await realpath(given)
       if (!isWithin(this.#root, path) || isWithin(this.#hidden, path)) return undefined
+      if (isStateFolder(path, this.#hidden) || leadsIntoState(path, this.#root, this.#hidden)) return undefined
       const stats = await lstat(path, { bigint: true })
       return stats.isFile() || stats.isDirectory() ? entryOf(path, stats) : undefined
     } catch (error) {
