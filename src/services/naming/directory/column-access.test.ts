@@ -6,7 +6,7 @@ import { fc } from '../../../../test/support/seeded-properties.ts'
 import { allRights, hasRights, type RightName, rights, rightsOf } from '../../../kernel/capabilities/rights.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
-import { grantedBy, masksAfter, mayKnowOf } from './column-access.ts'
+import { grantedBy, masksAfter, masksIn, mayKnowOf } from './column-access.ts'
 import { playDirectory } from './fixtures/directory-world.ts'
 import type { Directory } from './client.ts'
 
@@ -124,10 +124,29 @@ describe('rights in a directory', () => {
         await root.enter('row', entered, { masks: [allRights, read | rights.destroy, modify, 0] })
         const seen = async (held: readonly RightName[]): Promise<number> =>
           (await root.restrict({ rights: held }).lookup('row')).capability.rights
-        assert.equal(await seen(['owner']), read | modify | other)
+        assert.equal(await seen(['owner']), read)
+        assert.equal(await seen(['owner', 'modify']), read | modify)
         assert.equal(await seen(['group']), read)
         assert.equal(await seen(['other']), modify)
         assert.equal(await seen(['group', 'other']), read | modify)
+      })
+    }))
+
+  it('do not grow in what an owner, or a writer of the same column, has created below', () =>
+    playDirectory(async ({ on }) => {
+      await on('m2', async (root) => {
+        const writer = root.restrict({ rights: ['read', 'modify', 'create', 'other'] })
+        await (await root.create('owned')).create('inner')
+        await writer.create('written', masksIn(writer.capability))
+        await writer.enter('written/row', root.capability)
+        for (const [column, path] of [
+          ['owner', 'owned/inner'],
+          ['other', 'written/row'],
+        ] as const) {
+          const reader = root.restrict({ rights: ['read', column] })
+          await assert.rejects(reader.remove(path), { code: 'right-missing' })
+          assert.equal((await reader.lookup(path)).capability.rights, read | rights[column])
+        }
       })
     }))
 

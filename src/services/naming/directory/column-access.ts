@@ -3,7 +3,7 @@
  * each column.
  *
  * A look-up gives the rights in the union of the masks of the caller's columns, as far as the row's capabilities grant
- * them. If none are left, the row is hidden: for the caller it does not exist. Holders of the owner's column are the
+ * them. Rights do not grow on the way down, unless a mask was set to give them (`withinHeld`). If none are left, the row is hidden: for the caller it does not exist. Holders of the owner's column are the
  * exception: they see its name and can change its masks, but get no rights through it either.
  */
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
@@ -12,6 +12,14 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Masks } from './change-types.ts'
 
 export const columnBits = [rights.owner, rights.group, rights.other, rights.fourth] as const
+
+/**
+ * A bit of a mask that is not a right. With it, the column gets no more than its holder has in the directory. The owner's
+ * mask always works so, and `masksIn` sets it for the column of a creator.
+ */
+const withinHeld = 0x10
+/** The rights that each service defines for itself. A directory has none, so they go with `modify`. */
+const serviceRights = 0xffff_0000
 
 /** Default masks of a new row: owners get all rights, others may read. */
 export const defaultMasks: Masks = [allRights, rights.read | rights.group | rights.other, rights.read | rights.other, 0]
@@ -26,7 +34,18 @@ export function isOwner(held: number): boolean {
 
 /** The union of the masks of the columns held. */
 export function grantedBy(masks: Masks, held: number): number {
-  return columnBits.reduce((sum, bit, at) => ((held & bit) === 0 ? sum : (sum | (masks[at] ?? 0)) >>> 0), 0)
+  const limit = held | rights.read | ((held & rights.modify) === 0 ? 0 : serviceRights)
+  let granted = 0
+  for (const [at, column] of columnBits.entries()) {
+    if ((held & column) === 0) continue
+    const mask = masks[at] ?? 0
+    granted |= isLimited(at, mask) ? mask & limit : mask
+  }
+  return granted >>> 0
+}
+
+function isLimited(columnIndex: number, mask: number): boolean {
+  return columnIndex === 0 || (mask !== allRights && (mask & withinHeld) !== 0)
 }
 
 export function mayKnowOf(masks: Masks, held: number): boolean {
@@ -47,7 +66,13 @@ export function narrowed(capability: Capability, mask: number): Capability {
 export function masksAfter(before: Masks, wanted: Masks, held: number): Masks {
   const after = wholeMasks(wanted)
   const own = grantedBy(before, held)
-  const isWider = after.some((mask, at) => !hasRights(((before[at] ?? 0) | own) >>> 0, mask))
+  const isWider = after.some((mask, at) => {
+    const had = before[at] ?? 0
+    // Without its limit, a mask would give all its rights to every holder.
+    const losesLimit = isLimited(at, had) && !isLimited(at, mask)
+    const gainsLimit = at > 0 && isLimited(at, mask) ? withinHeld : 0
+    return !hasRights(((losesLimit ? 0 : had) | own | gainsLimit) >>> 0, mask)
+  })
   if (!isWider || isOwner(held)) return after
   throw new CardumenError(
     'access-refused',
@@ -96,12 +121,15 @@ export function hidden(): CardumenError {
  * The masks of the rows that services add for the objects that they create, which follow from the rights of their caller.
  *
  * The default masks let only owners modify, so a creator that is not an owner gives its own column its rights.
+ * A reader who shares that column does not get them.
  * @param original - the masks of the row that the new one is a copy of.
  */
 export function masksIn(folder: Capability, original?: Masks): { readonly masks?: Masks } {
   const own = ownColumnOf(folder)
   const masks =
-    own === 0 ? undefined : columnBits.map((_, at) => (at === 0 ? allRights : at === own ? folder.rights : 0))
+    own === 0
+      ? undefined
+      : columnBits.map((_, at) => (at === 0 ? allRights : at === own ? (folder.rights | withinHeld) >>> 0 : 0))
   if (original !== undefined) return { masks: commonMasks(masks ?? defaultMasks, copyLimitIn(folder, original)) }
   return masks === undefined ? {} : { masks }
 }
