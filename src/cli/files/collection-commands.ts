@@ -42,7 +42,7 @@ export interface UndeleteCommandOptions extends StandardOptions {
   readonly id?: number
   readonly as?: string
   readonly overwrite?: boolean
-  readonly skipDiscarded?: boolean
+  readonly withDiscarded?: boolean
 }
 
 const foldersShownMax = 20
@@ -129,21 +129,21 @@ const deletedColumns: readonly Column<DeletedFile>[] = [
 ]
 
 export async function undelete(options: UndeleteCommandOptions, path: string | undefined): Promise<void> {
-  const { id: version, as, overwrite, skipDiscarded, json = false } = options
-  if (path === undefined && (version ?? as ?? overwrite ?? skipDiscarded) !== undefined)
+  const { id: version, as, overwrite, withDiscarded, json = false } = options
+  if (path === undefined && (version ?? as ?? overwrite ?? withDiscarded) !== undefined)
     throw new CardumenError('option-invalid', 'Give the path of what to bring back.')
   await using system = await joinExisting(options)
   if (path !== undefined && options.list !== true) {
     const guard = new ChangeGuard(system, system.files, { hint: 'Bring it back under another name, with --as.' })
     const restored = await atListedPath(path, async (meant) => {
       if (overwrite === true) await guard.checkRestore(meant, as)
-      return await system.files.undelete(meant, { version, as, overwrite, skipDiscarded })
+      return await system.files.undelete(meant, { version, as, overwrite, skipDiscarded: withDiscarded !== true })
     })
     if (json) return print(JSON.stringify(restored))
     print(`Brought back the ${restored.kind} ${oneLine(restored.path)}.`)
     if (restored.sizeBytes === 0 && version === undefined)
       note('It is empty. --list shows the earlier versions of a path, and --id chooses one.')
-    if (restored.discarded !== undefined) printDiscarded(restored.discarded, skipDiscarded === true)
+    if (restored.discarded !== undefined) printDiscarded(restored.discarded, withDiscarded !== true)
     return
   }
   const rows: DeletedFile[] = []
@@ -157,7 +157,7 @@ export async function undelete(options: UndeleteCommandOptions, path: string | u
 function printDiscarded(paths: readonly string[], areSkipped: boolean): void {
   print(`Discarded before the folder was removed, and ${areSkipped ? 'left out' : 'brought back too'}:`)
   printPaths(paths)
-  note(areSkipped ? '"cardumen undelete PATH" brings one back.' : 'With --skip-discarded, they would be left out.')
+  if (areSkipped) note('"cardumen undelete PATH" brings one back.')
 }
 
 export async function purge(options: StandardOptions, path: string | undefined): Promise<void> {

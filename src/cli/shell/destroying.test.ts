@@ -24,7 +24,7 @@ const unaffected = {
 const harmlessOptions: Readonly<Record<string, string>> = {
   console: 'allowChanges',
   audit: 'what',
-  undelete: 'skipDiscarded',
+  undelete: 'skipDiscarded withDiscarded',
   dav: 'removePassword',
   'work runs': 'retry include descendants force olderThan keepChildren waiveUndos',
   'work queues': 'retry include olderThan dryRun',

@@ -229,13 +229,13 @@ export interface UndeleteOptions {
   readonly as?: string | undefined
   /** True: a file that has the name now is replaced, and can be brought back in turn. */
   readonly overwrite?: boolean | undefined
-  /** True: a folder comes back without what had been discarded before it. */
+  /** False: a folder also gets back what had been discarded before it. */
   readonly skipDiscarded?: boolean | undefined
 }
 
 /** What `files.undelete` has brought back. */
 export interface UndeletedFile extends DeletedFile {
-  /** The paths in a folder that had been removed before the folder was. Left out if there are none. */
+  /** The paths in a folder that had been removed before the folder was. Each can be brought back. Unset if there are none. */
   readonly discarded?: readonly string[]
 }
 

@@ -5,7 +5,9 @@
  * name outside the removed tree keeps its contents. Most folders are known to have only one name (`soleKeyOf`). The first
  * one that is not makes the removal read all rows of the directory, once.
  */
+import { reportAs } from '../../base/background-errors.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { engineOutage } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { Standard } from '../../kernel/standard/standard-service.ts'
 import {
@@ -23,6 +25,7 @@ import type { BasicFileStore } from './file-store.ts'
 import { fileNameOf } from './file-names.ts'
 import { leadsNowhere } from './file-records.ts'
 import { type Slot, unlessGone } from './file-slots.ts'
+import { currentRevision, putFolderRow } from './upkeep/rows.ts'
 
 type RowLocation = Pick<Slot, 'path' | 'name' | 'folder'>
 
@@ -44,8 +47,17 @@ export class Removal {
   }
 
   /** @throws CardumenError `name-clash`, `directory-not-empty`. */
-  run(recursive: boolean): Promise<void> {
-    return this.#removeRow(this.#top, this.#found, recursive)
+  async run(recursive: boolean): Promise<void> {
+    const { member } = this.#store
+    const { capability } = this.#found
+    const isTree = recursive && (await this.#store.isOwnFolder(capability))
+    const afterRevision = isTree ? await currentRevision(member.engine) : undefined
+    await this.#removeRow(this.#top, this.#found, recursive)
+    if (afterRevision === undefined || !this.#entered.has(objectIn(capability))) return
+    // Without this note, `undelete` estimates which files had been discarded earlier.
+    await member.engine
+      .transact({ then: [putFolderRow('removal', objectIn(capability), { afterRevision })] })
+      .catch(reportAs(member, 'note the removal of a folder', [...engineOutage, 'disk-full']))
   }
 
   async #removeRow(location: RowLocation, { capability, version }: Found, recursive: boolean): Promise<void> {

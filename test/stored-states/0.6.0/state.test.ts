@@ -123,7 +123,7 @@ itOpens('0.6.0', ['sqlite', 'postgres', 'backup'], async (state) => {
     'what was discarded before its folder is named, and a purge finds it in a folder that was brought back',
     async () => {
       assertHas(
-        [await files.undelete('/removed'), await texts('/removed', 'kept', 'discarded')],
+        [await files.undelete('/removed', { skipDiscarded: false }), await texts('/removed', 'kept', 'discarded')],
         [{ discarded: ['/removed/discarded'] }, ['removed kept', 'removed discarded']],
       )
       assert.ok((await files.purge('/rebuilt')).deleted.files >= 1)

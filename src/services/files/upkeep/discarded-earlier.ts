@@ -1,8 +1,8 @@
 /**
  * Tells the files that went with a folder from those that had been discarded before it.
  *
- * `rm -r` in a mount is a series of single removals, so no row says where it began. The removal of a folder is taken to be
- * the last series in its tree without a pause, and without a write to one of its names.
+ * A recursive removal notes the revision at which it began (`name-removal.ts`). But `rm -r` in a mount is a series of single
+ * removals. It is taken to be the last series in the folder's tree without a pause, and without a write to one of its names.
  */
 export const pauseMsMin = 2_000
 

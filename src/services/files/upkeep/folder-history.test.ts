@@ -153,7 +153,7 @@ describe('a bound on history', () => {
       await files.remove('/d', { recursive: true })
       await files.purge('/d')
       await collectFully(system)
-      for (const prefix of ['file-upkeep/bound/', 'file-upkeep/rebuilt/'])
+      for (const prefix of ['file-upkeep/bound/', 'file-upkeep/rebuilt/', 'file-upkeep/removal/'])
         assert.deepEqual((await internals.member.engine.list(prefix)).entries, [])
     }))
 })

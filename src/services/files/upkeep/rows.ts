@@ -15,6 +15,7 @@
  *     file-upkeep/capacity                 the most that contents may take in the database, if it was set
  *     file-upkeep/bound/FOLDER             the most that the history at and below this folder may take
  *     file-upkeep/rebuilt/FOLDER           the destroyed folder that `undelete` made this one from
+ *     file-upkeep/removal/FOLDER           the revision at which the recursive removal of this folder began
  */
 import { invalidOption } from '../../../base/cardumen-error.ts'
 import type { Engine, Entry, Operation } from '../../../platform/engine.ts'
@@ -73,6 +74,7 @@ export async function readRow<Name extends keyof Rows>(
 interface FolderRows {
   readonly bound: { readonly historyBytesMax: number }
   readonly rebuilt: { readonly from: number }
+  readonly removal: { readonly afterRevision: number }
 }
 
 export function folderKeyOf(name: keyof FolderRows, folder: number): string {

@@ -57,6 +57,8 @@ export class Trimming {
     }
     for await (const { entry, row } of folderRows(scanner, 'rebuilt'))
       if (await this.#isGone(row.from)) await this.#delete(entry)
+    for await (const { entry, folder } of folderRows(scanner, 'removal'))
+      if (await this.#isGone(folder)) await this.#delete(entry)
   }
 
   async #trim(number: number, historyBytesMax: number): Promise<void> {

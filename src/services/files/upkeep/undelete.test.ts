@@ -81,6 +81,21 @@ describe('undelete', () => {
         for (const path of ['/d/build/out', '/d/e/draft', ...last]) assert.equal(await files.text(path), path)
       }))
 
+  it('brings a folder back as a recursive removal found it, however soon that followed a discard', () =>
+    play(async ({ files }) => {
+      for (const path of ['/d/good', '/d/e/good', '/d/e/wrong']) await files.put(path, path, { parents: true })
+      await files.remove('/d/e/wrong')
+      for (let round = 0; round < 2; round++) {
+        await files.remove('/d', { recursive: true })
+        assert.deepEqual((await files.undelete('/d')).discarded, ['/d/e/wrong'])
+        assert.deepEqual(
+          (await listed(files.walk('/d'))).map(({ path }) => path),
+          ['e', 'good', 'e/good'],
+        )
+      }
+      await files.undelete('/d/e/wrong')
+    }))
+
   it('gives no column what the masks of the old row denied it', () =>
     play(async ({ files, directory }) => {
       const others = files.at(directory.restrict({ rights: ['read', 'modify', 'create', 'other'] }))

@@ -3,7 +3,7 @@
  *
  * A row comes back into the directory that it was in, with its own capabilities and masks, so no column gets more than it
  * had. The caller needs the column `owner` there, whose holders could have changed the masks anyway. A directory that
- * was emptied and destroyed is made again, from the last removed row of each of its names.
+ * was emptied and destroyed is made again, from the last removed row of each name that it had then.
  *
  * A name's history also has rows of other names in its directory: those of a hard link by which it was written, and that
  * of the backup to which an editor has renamed it. These come back as copies, and stay where they are.
@@ -54,6 +54,8 @@ interface Kept extends RemovedRow {
   /** The number of its directory, if that was destroyed. */
   readonly destroyed: number | undefined
   readonly record?: FileRecord
+  /** The revision at which it was removed. Unset for a version under another name. */
+  readonly removedRevision?: number
   /** Set if the version lies under another name: in that removed row, or in a file that still exists. */
   readonly source?: RemovedRow | 'present'
 }
@@ -68,8 +70,8 @@ interface HistoryOptions {
 interface Rebuilding {
   /** The directories rebuilt so far, by their old numbers, so that a cycle ends. */
   readonly rebuilt: Map<number, Capability>
-  /** Rows that were removed before this were discarded. */
-  readonly beganMs: number
+  /** Whether the row had gone before the removal of the folder began. */
+  readonly wasDiscarded: (kept: Kept) => boolean
   readonly skipsDiscarded: boolean
   readonly discarded: string[]
 }
@@ -113,7 +115,7 @@ export class Undeleter {
 
   async restore(path: string, options: UndeleteOptions = {}): Promise<UndeletedFile> {
     checkOptionNames('undelete', options, ['version', 'as', 'overwrite', 'skipDiscarded'])
-    const { version, as, skipDiscarded = false } = options
+    const { version, as, skipDiscarded = true } = options
     if (typeof skipDiscarded !== 'boolean') throw invalidOption('skipDiscarded', skipDiscarded, 'true or false')
     if (version !== undefined) checkNumber('version', version, { kind: 'count', least: -Infinity })
     const typed = fileNamesIn(path)
@@ -146,8 +148,8 @@ export class Undeleter {
     if (expected !== undefined) await directory.replace(target, capabilities, { expected })
     else if (kept.destroyed === undefined) await directory.enter(target, capabilities, { masks })
     else {
-      const beganMs = removalBeganMs(kept.removedMs, await this.#lifetimesIn(kept.destroyed))
-      const rebuilding = { rebuilt: new Map(), beganMs, skipsDiscarded: skipDiscarded, discarded }
+      const wasDiscarded = await this.#discardedBefore(kept.destroyed, kept.removedMs)
+      const rebuilding = { rebuilt: new Map(), wasDiscarded, skipsDiscarded: skipDiscarded, discarded }
       await this.#rebuild(kept.destroyed, await directory.create(target, { masks }), restored.path, rebuilding)
     }
     const isShared = source !== undefined || kept.alsoAt !== undefined
@@ -182,6 +184,13 @@ export class Undeleter {
     return hadLinks || source !== undefined
       ? await Promise.all(row.capabilities.map((each) => copyOf(this.#store, each, name)))
       : row.capabilities
+  }
+
+  async #discardedBefore(destroyed: number, folderRemovedMs: number): Promise<Rebuilding['wasDiscarded']> {
+    const removal = await readFolderRow(this.#member.engine, 'removal', destroyed)
+    if (removal !== undefined) return ({ removedRevision = Infinity }) => removedRevision <= removal.afterRevision
+    const beganMs = removalBeganMs(folderRemovedMs, await this.#lifetimesIn(destroyed))
+    return ({ removedMs }) => removedMs < beganMs
   }
 
   async #lifetimesIn(destroyed: number): Promise<Lifetime[]> {
@@ -223,7 +232,7 @@ export class Undeleter {
     }
     for await (const kept of lastOfEachName(this.#keptIn(destroyed))) {
       const innerPath = `${path}/${fileNameOf(kept.name)}`
-      const isDiscarded = kept.removedMs < rebuilding.beganMs
+      const isDiscarded = rebuilding.wasDiscarded(kept)
       if (isDiscarded) rebuilding.discarded.push(innerPath)
       if (isDiscarded && rebuilding.skipsDiscarded) {
         // It becomes a removed row of the new folder, so that it can still be brought back by its path.
@@ -330,8 +339,11 @@ export class Undeleter {
   /** Yields the rows that can be brought back, ordered by name and then from the oldest version to the newest. */
   async *#keptIn(directory: number, rowName?: string, signal?: Signal): AsyncGenerator<Kept> {
     for await (const entries of new Scanner(this.#member, signal).pages(removedPrefixOf(directory, rowName))) {
-      const kept = await Promise.all(entries.map((entry) => this.#examine(decodeRemovedRow(entry))))
-      yield* kept.filter((each) => each !== undefined)
+      const examined = entries.map(async (entry) => {
+        const kept = await this.#examine(decodeRemovedRow(entry))
+        return kept && { ...kept, removedRevision: entry.createdRevision }
+      })
+      yield* (await Promise.all(examined)).filter((each) => each !== undefined)
     }
   }
 
