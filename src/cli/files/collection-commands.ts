@@ -48,7 +48,7 @@ export interface UndeleteCommandOptions extends StandardOptions {
 const foldersShownMax = 20
 
 const fateMeanings: Readonly<Record<Fate, string>> = {
-  kept: 'named, or new',
+  kept: 'named, new, or created without a path',
   reprieved: 'condemned earlier, but named again',
   condemned: 'nothing names them; their grace begins',
   waiting: 'in their time of grace',

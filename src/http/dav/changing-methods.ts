@@ -53,6 +53,7 @@ export async function onPut(exchange: Exchange, resource: Resource): Promise<voi
     mode,
     isExecutable,
     modifiedMs,
+    temporary: true,
     signal,
   })
   await exchange.checksums.put(file, checksums)

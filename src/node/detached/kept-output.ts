@@ -115,7 +115,7 @@ export class KeptOutput {
     const bytes = new Uint8Array(Buffer.concat(chunks))
     if (bytes.length === 0) return undefined
     if (bytes.length <= inlineBytesMax) return { bytes }
-    return { file: (await this.#persist(() => this.#target.files.create(bytes))).capability }
+    return { file: (await this.#persist(() => this.#target.files.create(bytes, { temporary: true }))).capability }
   }
 
   #persist<Result>(work: () => Promise<Result>): Promise<Result> {

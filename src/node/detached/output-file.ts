@@ -104,10 +104,10 @@ export class OutputFile {
   async #append(bytes: Uint8Array): Promise<void> {
     const { files, mode } = this.#target
     const next = await this.#persist(async () => {
-      if (this.#stored === undefined) return await files.create(bytes, { mode })
+      if (this.#stored === undefined) return await files.create(bytes, { mode, temporary: true })
       const edit = await files.edit(this.#stored.capability)
       edit.insert(edit.sizeBytes, bytes)
-      return await edit.commit()
+      return await edit.commit({ temporary: true })
     })
     this.#stored = await this.#persist(async () => {
       try {

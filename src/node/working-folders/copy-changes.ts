@@ -78,7 +78,13 @@ export class CopyChanges {
     const { file, mode, modifiedMs } = local
     const isSymbolicLink = mode === undefined
     const source = isSymbolicLink ? await readlink(file) : { file }
-    const version = await this.#files.create(source, { isSymbolicLink, mode, modifiedMs, copies: base?.copies })
+    const version = await this.#files.create(source, {
+      isSymbolicLink,
+      mode,
+      modifiedMs,
+      copies: base?.copies,
+      temporary: true,
+    })
     return { kind: 'write', path, base, version }
   }
 
@@ -201,7 +207,7 @@ export class CopyChanges {
     const modifiedMs = capability.equals(base.capability)
       ? local.modifiedMs
       : Math.max(local.modifiedMs, latest.modifiedMs)
-    return this.#files.create(source, { mode, modifiedMs, copies, lineage })
+    return this.#files.create(source, { mode, modifiedMs, copies, lineage, temporary: true })
   }
 
   #latest(path: string): Promise<Stat | undefined> {

@@ -22,6 +22,7 @@ export const createNames = [
   'sha256',
   'modifiedMs',
   'upload',
+  'temporary',
   'onProgress',
   'signal',
   'isExecutable',
@@ -55,7 +56,7 @@ export function checkCreate(options: CreateFileOptions): void {
   check('modifiedMs', modifiedMs, Number.isFinite(modifiedMs), 'milliseconds since 1970')
   check('upload', upload, typeof upload === 'string' && upload !== '', 'a text that is not empty')
   check('onProgress', onProgress, typeof onProgress === 'function', 'a function')
-  for (const name of ['isExecutable', 'isSymbolicLink'] as const)
+  for (const name of ['isExecutable', 'isSymbolicLink', 'temporary'] as const)
     check(name, options[name], typeof options[name] === 'boolean', 'true or false')
 }
 

@@ -52,6 +52,8 @@ export interface RecordOptions extends CreateFileOptions {
   readonly touchedMsMin?: number | undefined
   /** See `FileRecord`. */
   readonly isPlaceholder?: boolean | undefined
+  /** See `FileRecord`. */
+  readonly isKept?: boolean | undefined
   /** May be given the file's rows instead of the engine, and must then commit them. */
   readonly defer?: ((rows: Prepared) => void) | undefined
 }
@@ -146,7 +148,7 @@ export class BasicFileStore {
     return (await isAnswered(listing, 'access-refused')) ? 'folder' : 'other'
   }
 
-  async create(source: FileSource, options: CreateFileOptions, path?: string): Promise<FileStat> {
+  async create(source: FileSource, options: RecordOptions, path?: string): Promise<FileStat> {
     const { capability, record } = await this.createRecord(source, options, path)
     return statOf(capability, record)
   }
@@ -170,6 +172,7 @@ export class BasicFileStore {
         ...attributesOf(options),
         lineage: options.lineage,
         ...(options.isPlaceholder === true && { isPlaceholder: true }),
+        ...(options.isKept === true && { isKept: true }),
         ...(durability !== 'synced' && { isUnsynced: true }),
       }
     }
@@ -199,6 +202,7 @@ export class BasicFileStore {
       isExecutable,
       lineage: undefined,
       isPlaceholder: undefined,
+      isKept: undefined,
     }
     const object = drawObject(random)
     await this.#writer.share({ key: recordKeyOf(object), original: known }, record)
@@ -307,10 +311,23 @@ export class BasicFileStore {
     }
   }
 
-  /** Call this before a file gets a name, so that no pass of the collector deletes it. @throws as `Records.open`. */
-  async revive(capability: Capability): Promise<void> {
-    if (await this.records.isOwn(capability))
-      await this.records.touch((await this.records.open(capability, 'link')).object)
+  /**
+   * Call this before a file gets a name, so that no pass of the collector deletes it. True if it needs `release`.
+   * @throws as `Records.open`.
+   */
+  async revive(capability: Capability): Promise<boolean> {
+    if (!(await this.records.isOwn(capability))) return false
+    const { object, record } = await this.records.open(capability, 'link')
+    await this.records.touch(object)
+    return record.isKept === true
+  }
+
+  /** Call this once a kept file has a name. From then on, it lives as long as something names it. */
+  async release(capability: Capability): Promise<void> {
+    await this.records
+      .change(objectIn(capability), { isKept: undefined })
+      .catch(recoverWith(undefined, 'object-unknown'))
+      .catch(reportAs(this.member, 'leave a file to its path', engineOutage))
   }
 }
 

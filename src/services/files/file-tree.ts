@@ -101,7 +101,8 @@ export class FileTree implements BasicFiles {
   async create(source: FileSource, options: CreateFileOptions = {}): Promise<FileStat> {
     checkOptionNames('create', options, createNames)
     checkCreate(options)
-    return await this.#reported(await this.#store.create(source, options), options)
+    const stat = await this.#store.create(source, { ...options, isKept: options.temporary !== true })
+    return await this.#reported(stat, options)
   }
 
   async read(target: FileTarget, options: ReadFileOptions = {}): Promise<Uint8Array> {
@@ -318,8 +319,10 @@ export class FileTree implements BasicFiles {
     await this.#checkIsFile(capability, capability)
     const [stat, slot] = await Promise.all([this.#store.stat(capability), this.#slots.findFree(path, options)])
     const reported = await this.#reported(stat)
-    await this.#store.revive(capability)
-    return { ...reported, name: slot.fileName, version: await this.#slots.enter(slot, capability, options) }
+    const isKept = await this.#store.revive(capability)
+    const version = await this.#slots.enter(slot, capability, options)
+    if (isKept) await this.#store.release(capability)
+    return { ...reported, name: slot.fileName, version }
   }
 
   async install(changes: readonly FileChange[]): Promise<number> {
@@ -332,6 +335,7 @@ export class FileTree implements BasicFiles {
       const masks = await Promise.all(left.map((slot) => masksOf(slot as Slot)))
       return masks.length === 0 ? undefined : masks.reduce(commonMasks)
     }
+    const kept: Capability[] = []
     const prepare = async (change: FileChange, at: number): Promise<DirectoryChange> => {
       const expectation = change.kind !== 'enter' && change.expected !== undefined && expectationOf(change.expected)
       if (change.kind === 'check') {
@@ -343,12 +347,14 @@ export class FileTree implements BasicFiles {
       const { capability } = change
       checkCapability(capability)
       await this.#checkIsFile(capability, capability)
-      await this.#store.revive(capability)
+      if (await this.#store.revive(capability)) kept.push(capability)
       const masks = await masksOfMoved(capability)
       if (change.kind === 'enter') return { ...change, path, ...(masks ? { masks } : masksIn(folder.capability)) }
       return { ...change, path, ...expectationOf(change.expected), ...(masks && { masks }) }
     }
-    return await root.install(await Promise.all(changes.map(prepare)))
+    const version = await root.install(await Promise.all(changes.map(prepare)))
+    await Promise.all(kept.map((capability) => this.#store.release(capability)))
+    return version
   }
 
   async setCopies(target: FileTarget, copies: number): Promise<void> {

@@ -137,6 +137,8 @@ export interface CreateFileOptions extends FileAttributes, FileLineage {
   readonly modifiedMs?: number | undefined
   /** Names the upload, so that a later call on this host with the same name continues it. */
   readonly upload?: string | undefined
+  /** For a file without a path. True: it is collected unless its capability is stored in the system, or it is touched. */
+  readonly temporary?: boolean | undefined
   /** Called with the bytes stored so far, including those of earlier attempts. */
   readonly onProgress?: ((doneBytes: number) => void) | undefined
   readonly signal?: Signal | undefined
@@ -256,7 +258,7 @@ export interface Files {
    * @throws CardumenError `name-clash` if the row is not as expected, `wrong-kind` if it is not a file, `disk-full`.
    */
   put(path: string, source: FileSource, options?: PutOptions): Promise<FileStat>
-  /** Stores a file without a path. It is collected unless its capability is stored in the system, or it is touched. */
+  /** Stores a file without a path. It is kept until it is destroyed, or until `link` or `install` gives it a path. */
   create(source: FileSource, options?: CreateFileOptions): Promise<FileStat>
   /** @throws CardumenError `wrong-kind`, `object-unknown`, `content-missing`, `too-large`. */
   read(target: FileTarget, options?: ReadFileOptions): Promise<Uint8Array>
@@ -312,7 +314,7 @@ export interface Files {
   setCopies(target: FileTarget, copies: number): Promise<void>
   /** Sets the time of a file under all its names, in milliseconds since 1970. Other members see it within a second. */
   setModified(target: FileTarget, modifiedMs: number): Promise<void>
-  /** Postpones the collection of a file that nothing in the system names. It does not change `modifiedMs`. */
+  /** Postpones the collection of a temporary or removed file that nothing in the system names. It does not change `modifiedMs`. */
   touch(target: FileTarget): Promise<void>
   /** Yields the deleted files and folders at and below a path, in folders where the caller has the column `owner`. */
   deleted(path?: string, options?: Pick<ListFilesOptions, 'signal'>): AsyncIterable<DeletedFile>

@@ -28,6 +28,8 @@ export interface FileRecord extends FileAttributes, FileLineage, FileContents {
   readonly isUnsynced?: boolean | undefined
   /** True if a mount has stored it empty while its program could still write, and has not seen it left empty since. */
   readonly isPlaceholder?: boolean | undefined
+  /** True if it was created without a path and has never had one. Its capability may be anywhere, so it is not collected. */
+  readonly isKept?: boolean | undefined
   readonly createdMs: number
   readonly modifiedMs: number
   /** When it was last created, touched, or given another path. */
@@ -86,7 +88,8 @@ type Packed = [
 ]
 type PackedLayer = readonly [digest: string, sizeBytes: number, start: number, end: number, indexEntries: number]
 
-interface Additions extends Pick<FileRecord, 'mode' | 'lineage' | 'sha256' | 'isUnsynced' | 'isPlaceholder'> {
+interface Additions
+  extends Pick<FileRecord, 'mode' | 'lineage' | 'sha256' | 'isUnsynced' | 'isPlaceholder' | 'isKept'> {
   readonly layers?: readonly PackedLayer[] | undefined
 }
 
@@ -116,8 +119,16 @@ function isPacked(fields: unknown): fields is Packed {
   return fields[0] === rowFormat || (fields[0] === additionsFormat && typeof fields[10] === 'object')
 }
 
-function additionsOf({ mode, lineage, sha256, isUnsynced, isPlaceholder, layers }: FileRecord): Additions | undefined {
-  const all: Additions = { mode, lineage, sha256, isUnsynced, isPlaceholder, layers: layers?.map(packLayer) }
+function additionsOf({
+  mode,
+  lineage,
+  sha256,
+  isUnsynced,
+  isPlaceholder,
+  isKept,
+  layers,
+}: FileRecord): Additions | undefined {
+  const all: Additions = { mode, lineage, sha256, isUnsynced, isPlaceholder, isKept, layers: layers?.map(packLayer) }
   const set = Object.entries(all).filter(([, value]) => value !== undefined)
   return set.length === 0 ? undefined : Object.fromEntries(set)
 }

@@ -295,7 +295,7 @@ export class Handle implements FileHandle {
 
   /** Moves the changes from memory into a version that has no path. */
   #spill(): Promise<void> {
-    return this.#makeVersion((source, kept) => this.#parts.files.create(source, kept))
+    return this.#makeVersion((source, kept) => this.#parts.files.create(source, { ...kept, temporary: true }))
   }
 
   async #makeVersion(put: (source: FileSource, kept: CreateFileOptions) => Promise<FileStat>): Promise<void> {

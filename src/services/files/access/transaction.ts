@@ -126,7 +126,7 @@ class Attempt {
       this.#change(path, async (row) => {
         const kept = keptFrom(row.now && asVersion(path, row.now))
         if (!row.hasFolder) throw missing(folderOf(path))
-        row.now = await this.#files.create(held, kept)
+        row.now = await this.#files.create(held, { ...kept, temporary: true })
       }),
     )
     // A refused source is a failed change too.

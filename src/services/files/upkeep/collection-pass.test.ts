@@ -98,9 +98,26 @@ describe('a file is kept by', () => {
       }, withWork),
     )
 
+  it('having been created without a path, until it gets one', () =>
+    play(async (system, world) => {
+      const { files } = system
+      const { capability: file } = await files.create('invoice')
+      const { capability: copy } = await files.copy(file, '/copy')
+      await assert.rejects(files.link('/copy', file, { expected: 'absent' }), { code: 'name-clash' })
+      await files.remove('/copy')
+      world.inject({ kind: 'clock-jump', member: 'm1', atMs: 0, jumpMs: newFileMs })
+      await system.sleep(1)
+      await collectFully(system)
+      assert.deepEqual([await exists(system, file), await exists(system, copy)], [true, false])
+      await files.link('/named', file)
+      await files.remove('/named')
+      await collectFully(system)
+      assert.equal(await exists(system, file), false)
+    }))
+
   it('being new, and by a touch', () =>
     play(async (system, world) => {
-      const { capability: file } = await system.files.create('new')
+      const { capability: file } = await system.files.create('new', { temporary: true })
       await collectFully(system)
       world.inject({ kind: 'clock-jump', member: 'm1', atMs: 0, jumpMs: newFileMs })
       await system.sleep(1)

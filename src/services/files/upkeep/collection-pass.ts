@@ -151,8 +151,10 @@ class Pass {
       for (const entry of entries) {
         if (entry.revision > this.#marking.fromRevision || this.#marking.mentionsOf(objectOfKey(entry.key)) > 0)
           continue
+        const { isKept, condemnedMs } = decodeRecord(entry)
+        if (isKept === true) continue
         hasUnnamed = true
-        if (this.#isOver(decodeRecord(entry).condemnedMs)) return { hasUnnamed, mayDelete: true }
+        if (this.#isOver(condemnedMs)) return { hasUnnamed, mayDelete: true }
       }
     return { hasUnnamed, mayDelete: false }
   }
@@ -220,7 +222,7 @@ class Pass {
       value: encodeRecord({ ...record, condemnedMs }),
     })
     const isCondemned = record.condemnedMs !== undefined
-    if (entry.revision > this.#marking.fromRevision) return judged('kept')
+    if (entry.revision > this.#marking.fromRevision || record.isKept === true) return judged('kept')
     if (this.#marking.mentionsOf(object) > 0) return isCondemned ? judged('reprieved', put()) : judged('kept')
     const isRemoved = this.#marking.isRemoved(object)
     if (isCondemned)

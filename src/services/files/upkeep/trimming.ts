@@ -104,7 +104,7 @@ function expiryOf(row: WalkedRow): Operation[] {
   if (row.record === undefined) return deletion
   const record = decodeRecord(row.record)
   // A program that has touched the file since its removal relies on a whole grace, and may be about to name it.
-  if (record.touchedMs > Math.max(record.createdMs, removedMsOf(row) ?? 0)) return deletion
+  if (record.isKept === true || record.touchedMs > Math.max(record.createdMs, removedMsOf(row) ?? 0)) return deletion
   return [...deletion, { kind: 'put', key: row.record.key, value: encodeRecord({ ...record, condemnedMs: 0 }) }]
 }
 
