@@ -28,7 +28,7 @@ import { counted, duration, size } from '../../admin/units.ts'
 export interface CollectCommandOptions extends StandardOptions {
   readonly dryRun?: boolean
   readonly setGrace?: number
-  readonly setHistory?: number
+  readonly setHistory?: number | 'default'
   readonly folder?: string
   readonly setCapacity?: number
   readonly asOriginal?: boolean
@@ -64,7 +64,7 @@ export async function runCollection(options: CollectCommandOptions): Promise<voi
   await using system = await joinExisting(options)
   if (setHistory !== undefined && folder !== undefined) {
     await system.files.setHistory(folder, setHistory)
-    const text = `The history of ${oneLine(folder)} is ${limitText(setHistory)}.`
+    const text = `The history of ${oneLine(folder)} ${setHistory === 'default' ? 'has the default bound' : `is ${limitText(setHistory)}`}.`
     return print(json ? JSON.stringify({ path: folder, historyBytesMax: setHistory }) : text)
   }
   if (options.setCapacity !== undefined) {
@@ -190,7 +190,7 @@ function printPaths(paths: readonly string[]): void {
 const folderColumns: readonly Column<FolderSize>[] = [
   { title: 'PRESENT', align: 'right', cell: ({ presentBytes }) => size(presentBytes) },
   { title: 'HISTORY', align: 'right', cell: ({ historyBytes }) => size(historyBytes) },
-  { title: 'BOUND', align: 'right', cell: ({ historyBytesMax: bytes }) => (bytes === undefined ? '-' : size(bytes)) },
+  { title: 'BOUND', align: 'right', cell: ({ historyBytesMax: bytes }) => boundText(bytes) },
   { title: 'FOLDER', isWhole: true, cell: ({ path }) => markedPath(path) },
 ]
 
@@ -219,6 +219,11 @@ export async function printUsage(options: StandardOptions & { readonly folders?:
   printHeading('Space', 'the records of all files; without copies')
   print(`${size(contents.bytes)} in ${counted(contents.count, 'content')}, ${contents.shared} shared by several files`)
   print(`${size(unnamed.bytes)} in ${counted(unnamed.files, 'file')} that nothing names`)
+}
+
+function boundText(bytes: number | undefined): string {
+  if (bytes === undefined) return '-'
+  return bytes === Infinity ? 'unlimited' : size(bytes)
 }
 
 function limitText(bytes: number): string {

@@ -19,9 +19,11 @@ export const collectCommand = defineCommand({
       'set the time of grace (at first 7d), and run no pass',
       millisecondsWithUnit,
     ).conflicts('dryRun'),
-    option('--set-history <size>', 'bound the history of --folder, such as 10GB or "unlimited"', sizeBytes).conflicts(
-      otherCollectActions,
-    ),
+    option(
+      '--set-history <size>',
+      'bound the history of --folder: 10GB, "unlimited" or "default"',
+      historyBound,
+    ).conflicts(otherCollectActions),
     option('--folder <path>', 'the folder for --set-history'),
     option('--set-capacity <size>', 'the most that files may take in PostgreSQL, or "unlimited"', sizeBytes).conflicts([
       ...otherCollectActions,
@@ -151,6 +153,10 @@ export const copiesCommand = defineCommand({
     return await (await import('./copies-commands.ts')).showOrSetCopies(options, path, count)
   },
 })
+
+function historyBound(text: string): number | 'default' {
+  return text === 'default' ? text : sizeBytes(text)
+}
 
 function sizeBytes(text: string): number {
   const bytes = text === 'unlimited' ? Number.POSITIVE_INFINITY : parseSize(text)

@@ -37,12 +37,16 @@ import { attributesAfter, attributesOf, contentsOf, type FileRecord, recordKeyOf
 import { serveFiles } from './server.ts'
 import { History } from './upkeep/folder-history.ts'
 import { offerUpkeep } from './upkeep/offer-upkeep.ts'
+import { setNeedsTrimming } from './upkeep/rows.ts'
 import { CountReporter } from './upkeep/file-usage.ts'
 import type { FileStoreParts } from './uploads.ts'
 
 const cachedFileBytesMax = 65_536
 
 const cachedBytesMax = 8 * 1_048_576
+
+/** A member asks for the bounds on history to be applied each time that it has written this much. */
+const untrimmedBytesMax = 32 * 1_048_576
 
 /** Time for another server to say what kind of object it has. */
 const probeMs = 5_000
@@ -71,6 +75,7 @@ export class BasicFileStore {
   readonly #writer: FileWriter
   readonly #cached = new MemoryCache(cachedBytesMax)
   #isMarked = false
+  #writtenBytesAtRequest = 0
   #pieces: Pieces | undefined
   #serving: Promise<void> | undefined
 
@@ -179,7 +184,15 @@ export class BasicFileStore {
     const commit = this.#isMarked ? { defer } : { also: [inUseMark(filesFeature)] }
     const record = await this.#writer.write({ key: recordKeyOf(object), recordOf, ...commit }, source, options)
     this.counts.writes++
+    if (this.counts.writtenBytes - this.#writtenBytesAtRequest >= untrimmedBytesMax) await this.#requestTrimming()
     return { capability: issuer.mintNew(object), record }
+  }
+
+  async #requestTrimming(): Promise<void> {
+    this.#writtenBytesAtRequest = this.counts.writtenBytes
+    await setNeedsTrimming(this.member.engine, true).catch(
+      reportAs(this.member, 'ask for the bounds on history', [...engineOutage, 'disk-full']),
+    )
   }
 
   /** A file of this system shares its contents with the copy. */

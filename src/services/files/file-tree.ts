@@ -399,7 +399,7 @@ export class FileTree implements BasicFiles {
     return await this.#store.historyOf(this.#slots.root).purge(path, options.signal)
   }
 
-  async setHistory(path: string, historyBytesMax: number): Promise<void> {
+  async setHistory(path: string, historyBytesMax: number | 'default'): Promise<void> {
     await this.#store.historyOf(this.#slots.root).setBound(path, historyBytesMax)
   }
 

@@ -329,10 +329,11 @@ export interface Files {
    */
   purge(path: string, options?: Pick<ListFilesOptions, 'signal'>): Promise<PurgeReport>
   /**
-   * Has collection purge the oldest versions at and below a folder while they take more than this. `Infinity` ends that.
+   * Has collection purge the oldest versions at and below a folder while they take more than this, which may be
+   * `Infinity`. That replaces the default bound on the history of each name, until you pass `default`.
    * @throws CardumenError `not-a-directory`, `access-refused`.
    */
-  setHistory(path: string, historyBytesMax: number): Promise<void>
+  setHistory(path: string, historyBytesMax: number | 'default'): Promise<void>
   /** Without a target, the version starts empty. */
   edit(target?: FileTarget): Promise<FileEdit>
   /**

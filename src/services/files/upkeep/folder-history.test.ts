@@ -6,11 +6,14 @@ import { fc } from '../../../../test/support/seeded-properties.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import type { Transaction } from '../../../platform/engine.ts'
 import { objectIn } from '../../naming/file-objects.ts'
+import { decodeRemovedRow, putRemovedRow } from '../../naming/directory/client.ts'
 import type { Files } from '../interface.ts'
 import { collect } from './collection-pass.ts'
+import { historyBytesMin, wholeVersionsKept } from './default-bound.ts'
+import { checkEveryMs } from './offer-upkeep.ts'
 import { collectFully, exists, listed, play, removedFile } from './fixtures/passes.ts'
 import { graceMsDefault } from '../../contents/interface.ts'
-import { setGraceMs } from './rows.ts'
+import { setGraceMs, setNeedsTrimming } from './rows.ts'
 
 const parents = { parents: true }
 const unlessRefused = recoverWith(undefined, 'name-unknown', 'name-exists')
@@ -114,6 +117,44 @@ describe('a purge', () => {
 })
 
 describe('a bound on history', () => {
+  it('holds by default and between passes, but not for a last version, an older row or a small file', notQuick, () =>
+    play(
+      async (system) => {
+        const { files } = system
+        const { engine } = system.internals.member
+        await setGraceMs(engine, graceMsDefault)
+        await files.put('/d/model', 'older', parents)
+        await files.put('/d/model', 'removed')
+        for (const entry of (await engine.list('removed/')).entries) {
+          const { isBounded: _, ...older } = decodeRemovedRow(entry)
+          await engine.transact({ then: [putRemovedRow(older)] })
+        }
+        await files.remove('/d/model')
+        await collect(system.internals)
+        const sizeBytes = historyBytesMin / wholeVersionsKept
+        for (let at = 0; at < wholeVersionsKept + 2; at++) {
+          await files.put('/d/model', new Uint8Array(sizeBytes).fill(at))
+          await files.put('/d/note', `${at}`)
+        }
+        const sizesOf = async (path: string): Promise<unknown[]> =>
+          (await listed(files.deleted(path))).map((deleted) => deleted.sizeBytes)
+        await files.setHistory('/', Infinity)
+        assert.equal((await collect(system.internals)).deleted.files, 0)
+        await files.setHistory('/', 'default')
+        await setNeedsTrimming(engine, true)
+        await system.sleep(checkEveryMs + 60_000)
+        assert.deepEqual(await sizesOf('/d/model'), [
+          5,
+          7,
+          ...Array.from({ length: wholeVersionsKept }, () => sizeBytes),
+        ])
+        assert.equal((await sizesOf('/d/note')).length, wholeVersionsKept + 1)
+        assert.equal((await collect(system.internals)).deleted.files, 0)
+      },
+      { members: 1, hosts: 1, sites: 1 },
+    ),
+  )
+
   it('keeps the newest versions that fit, and counts no content twice or while it is present', notQuick, () =>
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 6 }), { minLength: 4 }), fc.nat(12), (sizes, bytesMax) =>

@@ -72,11 +72,12 @@ export class History {
     return report
   }
 
-  async setBound(path: string, historyBytesMax: number): Promise<void> {
-    checkNumber('historyBytesMax', historyBytesMax, { kind: 'count', allowsInfinity: true })
+  async setBound(path: string, historyBytesMax: number | 'default'): Promise<void> {
+    if (historyBytesMax !== 'default')
+      checkNumber('historyBytesMax', historyBytesMax, { kind: 'count', allowsInfinity: true })
     const { member } = this.#parts
     const { number } = await this.#ownedFolder(new Subtree(member), await this.#namesIn(path))
-    if (historyBytesMax === Infinity) await member.engine.delete(folderKeyOf('bound', number))
+    if (historyBytesMax === 'default') await member.engine.delete(folderKeyOf('bound', number))
     else await member.engine.transact({ then: [putFolderRow('bound', number, { historyBytesMax })] })
   }
 

@@ -12,7 +12,8 @@ import { sleep } from '../../../kernel/sleep.ts'
 import { DrainedHosts } from '../../members/drained-hosts.ts'
 import { collectAs } from './collection-pass.ts'
 import type { UpkeepParts } from './marking.ts'
-import { currentRevision, dutyKeys, putRow, readRow } from './rows.ts'
+import { currentRevision, dutyKeys, putRow, readRow, setNeedsTrimming } from './rows.ts'
+import { Trimming } from './trimming.ts'
 import { runAsDuty } from '../../../store/duty.ts'
 
 export const passEveryMs = 3_600_000
@@ -48,8 +49,14 @@ export async function offerUpkeep(parts: UpkeepParts, options: UpkeepOptions = {
     drained = await DrainedHosts.follow(member, () => repair.askSoon())
     await Promise.all([
       collection.run(
-        async () => !isRecent(await readRow(member.engine, 'collected')),
-        async (owned, signal) => void (await collectAs(parts, owned, { signal })),
+        async () => {
+          const last = await readRow(member.engine, 'collected')
+          return !isRecent(last) || last?.needsTrimming === true
+        },
+        async (owned, signal) => {
+          if (isRecent(await readRow(member.engine, 'collected'))) await trimEarly(parts, owned, signal)
+          else await collectAs(parts, owned, { signal })
+        },
       ),
       repair.run(
         async (askedRevision) => {
@@ -68,6 +75,13 @@ export async function offerUpkeep(parts: UpkeepParts, options: UpkeepOptions = {
     for (const remove of listeners) remove()
     await drained?.close()
   }
+}
+
+/** Reads the whole tree only if a bound has taken something. */
+async function trimEarly(parts: UpkeepParts, owned: Owned, signal: Signal): Promise<void> {
+  await setNeedsTrimming(parts.member.engine, false)
+  const taken = await new Trimming(parts.member, owned, signal).applyBounds()
+  if (taken > 0) await collectAs(parts, owned, { onlyDeletes: true, signal })
 }
 
 /** One member's offer of one duty. */

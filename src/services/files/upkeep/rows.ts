@@ -37,6 +37,8 @@ export interface Collected {
   readonly address: string
   /** The monotonic clock of the member with that address. */
   readonly monotonicMs: number
+  /** True if so much has been written since that the bounds on history should not wait for the next pass. */
+  readonly needsTrimming?: boolean
 }
 
 /** So many contents have only so many copies. */
@@ -116,6 +118,15 @@ export async function readShortage(engine: Engine): Promise<readonly Shortage[]>
 /** Has a pass of repair begin at the next check, which counts the shortage again. */
 export async function forgetRepair(engine: Engine): Promise<void> {
   await engine.delete(`${upkeepPrefix}repaired`)
+}
+
+/** Does nothing before the first pass, which is due anyway, or if a pass has just begun. */
+export async function setNeedsTrimming(engine: Engine, needsTrimming: boolean): Promise<void> {
+  const last = await readRow(engine, 'collected')
+  if (last === undefined || (last.needsTrimming === true) === needsTrimming) return
+  const { revision, ...row } = last
+  const put = putRow('collected', { ...row, needsTrimming })
+  await engine.transact({ conditions: [{ kind: 'revision', key: put.key, equals: revision }], then: [put] })
 }
 
 export async function setGraceMs(engine: Engine, graceMs: number): Promise<void> {

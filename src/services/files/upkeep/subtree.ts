@@ -59,6 +59,8 @@ interface WalkOptions {
 export class Subtree {
   /** The paths of the folders that were not entered. */
   readonly skipped: string[] = []
+  /** The numbers of the folders whose removed rows were read. */
+  readonly withHistoryRead = new Set<number>()
   readonly #member: Member
   readonly #entersShared: boolean
   readonly #scanner: Scanner
@@ -85,10 +87,16 @@ export class Subtree {
   async *removedIn(folder: WalkedFolder, rowName?: string): AsyncGenerator<readonly WalkedRow[]> {
     let number: number | undefined = folder.number
     while (number !== undefined) {
+      this.withHistoryRead.add(number)
       for await (const entries of this.#scanner.pages(removedPrefixOf(number, rowName)))
         yield* this.#follow(folder, entries, true)
       number = (await readFolderRow(this.#member.engine, 'rebuilt', number))?.from
     }
+  }
+
+  /** Finds the records of these removed rows of files. */
+  async versionsAmong(folder: number, entries: readonly Entry[]): Promise<WalkedRow[]> {
+    return (await Array.fromAsync(this.#follow({ number: folder, names: [] }, entries, true))).flat()
   }
 
   async isFolder(capability: Capability): Promise<boolean> {

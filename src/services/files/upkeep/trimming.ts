@@ -1,5 +1,5 @@
 /**
- * Ends the grace of removed rows early: for a purge, and in the folders that have a bound on their history.
+ * Ends the grace of removed rows early: for a purge, and beyond the bounds on history.
  *
  * One commit deletes a row, and condemns its file as of 1970. No file is deleted here. The next pass does that, of
  * whichever member or release, and it still reprieves a file that something else names.
@@ -11,8 +11,9 @@ import type { Member } from '../../../kernel/member.ts'
 import type { Owned } from '../../../kernel/ownership.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
 import { Scanner } from '../../../store/scanner.ts'
-import { headKeyOf, removedPrefixOf } from '../../naming/directory/client.ts'
+import { decodeRemovedRow, headKeyOf, removedPrefix, removedPrefixOf } from '../../naming/directory/client.ts'
 import { decodeRecord, encodeRecord } from '../rows.ts'
+import { beyondDefaultBound, wholeVersionsKept } from './default-bound.ts'
 import { folderRows, readFolderRow } from './rows.ts'
 import { CountedContents, removedMsOf, Subtree, type WalkedRow } from './subtree.ts'
 
@@ -48,23 +49,38 @@ export class Trimming {
     return expired
   }
 
-  /** Trims each folder that has a bound, and deletes the notes about folders of which nothing is left. */
-  async applyBounds(): Promise<void> {
+  /**
+   * Trims each folder that has a bound and each name outside of those, and deletes the notes about folders of which nothing
+   * is left. Resolves to the number of rows that it has taken.
+   */
+  async applyBounds(): Promise<number> {
     const scanner = new Scanner(this.#member, this.#signal)
+    const withOwnBound = new Set<number>()
+    let taken = 0
     for await (const { entry, folder, row } of folderRows(scanner, 'bound')) {
+      // A folder that has a name elsewhere too may be spared, but not trimmed.
+      const entersShared = row.historyBytesMax === Infinity
+      const subtree = new Subtree(this.#member, { entersShared, signal: this.#signal })
       if (await this.#isGone(folder)) await this.#delete(entry)
-      else await this.#trim(folder, row.historyBytesMax)
+      else taken += await this.#trim(subtree, folder, row.historyBytesMax)
+      for (const inner of subtree.withHistoryRead) withOwnBound.add(inner)
+    }
+    for await (const { directory, entries } of boundedNames(scanner)) {
+      if (entries.length <= wholeVersionsKept || withOwnBound.has(directory)) continue
+      const versions = await new Subtree(this.#member, { signal: this.#signal }).versionsAmong(directory, entries)
+      taken += (await this.expire(beyondDefaultBound(versions))).length
     }
     for await (const { entry, row } of folderRows(scanner, 'rebuilt'))
       if (await this.#isGone(row.from)) await this.#delete(entry)
     for await (const { entry, folder } of folderRows(scanner, 'removal'))
       if (await this.#isGone(folder)) await this.#delete(entry)
+    return taken
   }
 
-  async #trim(number: number, historyBytesMax: number): Promise<void> {
+  async #trim(subtree: Subtree, number: number, historyBytesMax: number): Promise<number> {
     const counted = new CountedContents()
     const versions = new Map<string, WalkedRow>()
-    for await (const rows of new Subtree(this.#member, { signal: this.#signal }).rowsIn({ number, names: [] }))
+    for await (const rows of subtree.rowsIn({ number, names: [] }))
       for (const row of rows) {
         if (row.removed === undefined) counted.add(row.record)
         else if (row.record !== undefined) versions.set(row.entry.key, row)
@@ -76,7 +92,7 @@ export class Trimming {
       // An `undelete` in progress, or a mount that has lost an answer, may need a row that no pass has noticed yet.
       if (historyBytes > historyBytesMax && row.removed?.noticedMs !== undefined) excess.push(row)
     }
-    await this.expire(excess.reverse())
+    return (await this.expire(excess.reverse())).length
   }
 
   async #commit(rows: readonly WalkedRow[]): Promise<boolean> {
@@ -97,6 +113,24 @@ export class Trimming {
     const { key } = entry
     await this.#owned.commit({ conditions: [asRead(key, entry)], then: [{ kind: 'delete', key }] }, this.#signal)
   }
+}
+
+/** Yields the rows of each name that the default bound may take, oldest first. */
+async function* boundedNames(
+  scanner: Scanner,
+): AsyncGenerator<{ readonly directory: number; readonly entries: Entry[] }> {
+  let current: { readonly directory: number; readonly name: string; readonly entries: Entry[] } | undefined
+  for await (const page of scanner.pages(removedPrefix))
+    for (const entry of page) {
+      const { directory, name, isBounded } = decodeRemovedRow(entry)
+      if (isBounded !== true) continue
+      if (current?.directory !== directory || current.name !== name) {
+        if (current !== undefined) yield current
+        current = { directory, name, entries: [] }
+      }
+      current.entries.push(entry)
+    }
+  if (current !== undefined) yield current
 }
 
 function expiryOf(row: WalkedRow): Operation[] {

@@ -159,7 +159,7 @@ export function digitsOf(directory: number): string {
  * The rows of files and folders that were removed or replaced, kept for `undelete`. The value is MessagePack.
  *
  *     removed/<directory, 14 hex>/<name>/<version>    version, the row, how and when it went, when a pass noticed it, whether it had links,
- *                                                    those that were replaced with it
+ *                                                    those that were replaced with it, whether the default bound may take it
  *
  * The transaction that takes a row away writes this, so it has the exact capabilities and masks, whichever client asked.
  * The collector of files deletes it after the time of grace. A system without files has none.
@@ -179,6 +179,8 @@ export interface RemovedRow {
   readonly hadLinks?: true
   /** The other names that lost this version too, since they are hard links of the name that was written. */
   readonly alsoAt?: readonly string[]
+  /** Set if the default bound on history may take it. Unset in older rows, whose writers were promised the whole grace. */
+  readonly isBounded?: true
 }
 
 export function removedPrefixOf(directory: number, name?: string): string {
@@ -188,17 +190,19 @@ export function removedPrefixOf(directory: number, name?: string): string {
 export function putRemovedRow(removed: RemovedRow): Operation {
   const { directory, name, version, row, how, removedMs, noticedMs = null } = removed
   const fields = [encodeRow({ ...row, links: undefined }), how, removedMs, noticedMs]
-  const ofLinks = removed.alsoAt === undefined ? [true] : [true, removed.alsoAt]
-  const value = encodeFields(removed.hadLinks || row.links ? [...fields, ...ofLinks] : fields)
+  const hadLinks = removed.hadLinks === true || row.links !== undefined
+  const optional = [hadLinks || null, removed.alsoAt ?? null, removed.isBounded ?? null]
+  while (optional.at(-1) === null) optional.pop()
+  const value = encodeFields([...fields, ...optional])
   return { kind: 'put', key: removedPrefixOf(directory, name) + sortableNumber(version), value }
 }
 
-type Packed = [number, Uint8Array, RemovedRow['how'], number, number | null, true?, string[]?]
+type Packed = [number, Uint8Array, RemovedRow['how'], number, number | null, (true | null)?, (string[] | null)?, true?]
 
 /** @throws CardumenError `state-newer`, `state-damaged`. */
 export function decodeRemovedRow(entry: Row): RemovedRow {
   const { key } = entry
-  const [, value, how, removedMs, noticedMs, hadLinks, alsoAt] = decodeFields(entry) as Packed
+  const [, value, how, removedMs, noticedMs, hadLinks, alsoAt, isBounded] = decodeFields(entry) as Packed
   const [, directory = '', name = '', version] = key.split('/')
   const location = { directory: Number.parseInt(directory, 16), name, version: Number(version) }
   return {
@@ -209,5 +213,6 @@ export function decodeRemovedRow(entry: Row): RemovedRow {
     noticedMs: noticedMs ?? undefined,
     ...(hadLinks && { hadLinks }),
     ...(alsoAt && { alsoAt }),
+    ...(isBounded && { isBounded }),
   }
 }

@@ -124,7 +124,10 @@ export class Plan {
     removedMs: number,
   ): void {
     const { directory, name } = location
-    this.#removed.push({ directory, name, version, row, how, removedMs, noticedMs: undefined })
+    const removed = { directory, name, version, row, how, removedMs, noticedMs: undefined }
+    this.#removed.push(
+      how === 'replaced' && row.capabilities.every(mayBeFile) ? { ...removed, isBounded: true } : removed,
+    )
   }
 
   /** The rows that go, except those whose object this transaction enters again: that is a move. */
