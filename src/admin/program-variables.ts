@@ -13,8 +13,8 @@ export async function withOwnVariables(system: System, input: unknown): Promise<
   const [program, ...rest] = input as [Program, ...unknown[]]
   // An older row has its variables in the run.
   if (!hiddenFields().isFor(program.submitter)) return [withoutVariables(input[0]), ...rest]
-  const { variablesOf } = await import('../services/detached/inspect.ts')
-  const env = { ...(await variablesOf(system.internals.member.engine, program)), ...program.options.env }
+  const { submittedOf } = await import('../services/detached/inspect.ts')
+  const env = { ...(await submittedOf(system.internals.member.engine, program))?.variables, ...program.options.env }
   return [{ ...program, options: { ...program.options, env } }, ...rest]
 }
 
@@ -36,8 +36,8 @@ export async function programOfRun(system: System, key: string): Promise<Program
 /** What to hide in the log of a run, which may be a detached program that has printed its variables. */
 export async function hiddenInLogOf(system: System, program: Program | undefined): Promise<HiddenFields> {
   if (program === undefined || hiddenFields().showsVariablesOf(program.submitter)) return hiddenFields()
-  const { variablesOf } = await import('../services/detached/inspect.ts')
-  const values = await variablesOf(system.internals.member.engine, program)
+  const { submittedOf } = await import('../services/detached/inspect.ts')
+  const values = (await submittedOf(system.internals.member.engine, program))?.variables
   const names = values === undefined ? (program.variables?.names.split('=') ?? []) : []
   const known = Object.entries({ ...values, ...program.options.env }).filter(([name]) => !isHostVariable(name))
   return hiddenFields().withVariables(Object.fromEntries(known), names)

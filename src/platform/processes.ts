@@ -65,6 +65,8 @@ export interface ExecutableQuery {
   readonly workingFolder: string
   /** Default: the member's PATH. */
   readonly searchPath?: string | undefined
+  /** Whether `file` is a script whose text comes with the start, so that the file need not exist. */
+  readonly isPinned?: boolean | undefined
 }
 
 /** Has either `url` or `obstacle`. */
@@ -94,6 +96,15 @@ export interface ExecutableTerms {
   readonly supervisor?: string | undefined
   /** The time that all its processes have after a SIGTERM that reaches them all. Default 2,000. */
   readonly stopTimeoutMs?: number | undefined
+  readonly script?: PinnedScript | undefined
+}
+
+/** The script of a detached program, as it was at its submission. */
+interface PinnedScript {
+  /** Its position in the command: 0 for the executable, which then need not exist, or the number of an argument. */
+  readonly word: number
+  readonly argumentCount: number
+  readonly bytes: Uint8Array
 }
 
 export const detachedFeature = 'detached'
@@ -198,6 +209,8 @@ export interface ProcessSpec {
   readonly submitter?: Submitter | undefined
   /** The path in the system of its HOME. It then needs a `namespace`, even without a `systemFolder`. */
   readonly sharedHome?: string | undefined
+  /** A private folder for the copy of `executable.script`, which lasts as long as the program. */
+  readonly scriptFolder?: string | undefined
   /** A command that prepares the process inside its namespace, and then executes its remaining arguments. */
   readonly launcher?: readonly string[]
   /** If true, the process does not load its module until it gets SIGCONT. Not for executables. */

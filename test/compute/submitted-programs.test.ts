@@ -1,6 +1,6 @@
 /** A program runs with what its submitter had, and with no secret of its host. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { join, type System } from '../../src/cardumen.ts'
@@ -8,7 +8,7 @@ import { entriesBelow } from '../../src/kernel/engine-rows.ts'
 import { eraseOldSubmissions } from '../../src/services/detached/client.ts'
 import { variablesPrefix } from '../../src/services/detached/inspect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
-import { slow } from '../support/effort.ts'
+import { furtherVariant, slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 
 const main = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
@@ -66,6 +66,55 @@ describe('a submitted program', needsPostgres.skip === false ? slow : needsPostg
     const listing = await as({}, `exec -e PGPASSWORD=other -e PGSSLMODE=verify-full node ${main} ls /`)
     assert.equal(listing, await as({}, 'ls /'))
   })
+
+  for (const place of ['local', 'stored'])
+    it(
+      `runs a ${place} script as it was, beside its files, and a retry takes it again`,
+      place === 'local' ? {} : furtherVariant,
+      async () => {
+        const bodies = {
+          'plain.sh': '#!/bin/sh -e\necho VERSION $1 $(cat "$(dirname "$0")/beside")',
+          'source.sh': '#!/usr/bin/env bash\necho VERSION $1 $(cat "${BASH_SOURCE%/*}/beside")',
+          'fit.cjs': `console.log('VERSION', process.argv[2], require('fs').readFileSync(__dirname + '/beside', 'utf8'))`,
+        }
+        mkdirSync(`${box.folder}/${place}`)
+        if (place === 'stored') await as({}, 'mkdir /stored')
+        const write = async (name: string, text: string): Promise<void> => {
+          if (place === 'local') writeFileSync(`${box.folder}/local/${name}`, text, { mode: 0o755 })
+          else await system.files.put(`/stored/${name}`, text, { mode: 0o755 })
+        }
+        const writeAll = async (version: string): Promise<void> => {
+          for (const [name, body] of Object.entries(bodies)) await write(name, body.replace('VERSION', version))
+        }
+        const commands = {
+          a: './plain.sh',
+          b: 'sh plain.sh',
+          c: './source.sh',
+          d: '-n 1 node fit.cjs',
+          e: '--gang 1 ./plain.sh',
+        }
+        const submit = (name: string, command: string): Promise<string> =>
+          as(
+            {},
+            `exec -d ${place === 'local' ? '--folder local' : '--in /stored'} --name ${name} --after gate ${command} x`,
+          )
+        await write('beside', 'found')
+        await writeAll('first')
+        await as({}, 'exec -d --name gate sh -c', `until [ -e ${place}.open ]; do sleep 0.1; done`)
+        for (const [name, command] of Object.entries({ ...commands, f: './source.sh' })) await submit(name, command)
+        await as({}, 'kill f')
+        await writeAll('second')
+        if (place === 'local') rmSync(`${box.folder}/local/plain.sh`)
+        else await as({}, 'rm /stored/plain.sh')
+        writeFileSync(`${box.folder}/${place}.open`, '')
+        await as({}, 'wait a b c d e')
+        await as({}, 'retry f --wait')
+        for (const name of ['a', 'b', 'c', 'd/1', 'e', 'f'])
+          assert.equal(await as({}, `logs ${name} --raw`), `${name === 'f' ? 'second' : 'first'} x found\n`, name)
+        const left = place === 'local' ? readdirSync(`${box.folder}/local`).join() : await as({}, 'ls /stored')
+        assert.doesNotMatch(left, /cardumen/)
+      },
+    )
 
   it('keeps its variables from colleagues and backups, and for a retry of seven days', async () => {
     await as({ KEY: 'first-value' }, 'exec -d --name fit sh -c', 'echo KEY=$KEY; echo $KEY >> keys; exit 1')

@@ -45,7 +45,7 @@ export const retryCommand = defineCommand({
   name: 'retry',
   summary: 'repeat what has failed of a detached program or sweep',
   description:
-    'Submits a detached program that has failed or was killed again, with the same name and options, except for the limits that you give.\nOf a sweep, it runs only the items that have not succeeded. Their logs begin again.\nIt keeps its variables for seven days. Later, it gets those of this shell.',
+    'Submits a detached program that has failed or was killed again, with the same name and options, except for the limits that you give.\nOf a sweep, it runs only the items that have not succeeded. Their logs begin again.\nIt runs its script as that is now. It keeps its variables for seven days. Later, it gets those of this shell.',
   inputs: [
     argument('<program>', 'the name of a detached program or sweep'),
     option('--wait', 'then do as "cardumen wait"'),
@@ -70,8 +70,15 @@ export const retryCommand = defineCommand({
       return exitCode.ok
     }
     const { memory: memoryMegabytesMax, timeout: timeoutMs, cores, retries, maxFailures: failuresMax } = options
-    await resubmit(system, before, { memoryMegabytesMax, timeoutMs, cores, retries, failuresMax }, () =>
-      note(`The variables of ${name} are erased, so it gets those of this shell.`),
+    const { scriptSourceOf } = await import('./submitted-script.ts')
+    await resubmit(
+      system,
+      before,
+      { memoryMegabytesMax, timeoutMs, cores, retries, failuresMax },
+      {
+        readScript: scriptSourceOf(system),
+        onErased: () => note(`The variables of ${name} are erased, so it gets those of this shell.`),
+      },
     )
     if (options.wait) return await waitFor(system, name)
     print(stateText(await namedProgram(system, name)))

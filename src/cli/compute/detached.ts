@@ -91,7 +91,8 @@ export async function execDetached(
 ): Promise<number> {
   const client = await import('../../services/detached/client.ts')
   const submission = await import('../../node/detached/submission.ts')
-  const name = await submission.detachFromHere(system, file, options)
+  const { scriptSourceOf } = await import('./submitted-script.ts')
+  const name = await submission.detachFromHere(system, file, options, scriptSourceOf(system))
   print(name)
   if (isWorkPaused(system.internals.member)) {
     note(`All work is paused, so ${name} starts after "cardumen work resume".`)

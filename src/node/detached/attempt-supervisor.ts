@@ -32,7 +32,7 @@ import {
   eraseOldSubmissions,
   reissuedOf,
   ReplacedRootError,
-  withVariables,
+  withSubmitted,
 } from '../../services/detached/client.ts'
 import { deleteOutputOfDeletedRuns, KeptOutput } from './kept-output.ts'
 import { OutputFile, type OutputTarget } from './output-file.ts'
@@ -224,7 +224,7 @@ class Attempt {
       const kept = program.keepsOutput && new KeptOutput(engine, target, { run, attempt }, rank)
       const interruption = this.#interruption()
       if (interruption !== undefined) return interruption
-      const asSubmitted = (): Promise<Program> => withVariables(this.#system.internals.member.engine, program)
+      const asSubmitted = (): Promise<Program> => withSubmitted(this.#system.internals.member.engine, program)
       running = await delays.start(async () => await mpi.start(attempt, await asSubmitted(), warn), isWanted)
       this.#usage = running.usage().catch(() => undefined)
       void this.#endWhenStopped(running, program.stopTimeoutMs)

@@ -1,7 +1,7 @@
 /** Submits a program from this process. It adds what the pure client cannot know: the person, and the local files. */
 import { hostname } from 'node:os'
 import { personName } from '../../os/user-name.ts'
-import { detach, type DetachOptions } from '../../services/detached/client.ts'
+import { detach, type DetachOptions, type ScriptSource } from '../../services/detached/client.ts'
 import type { System } from '../../services/system.ts'
 import { resolvedGang } from './mpi/mpi-request.ts'
 import { prepareOutput } from './output-pattern.ts'
@@ -11,13 +11,14 @@ export async function detachFromHere(
   system: System,
   file: string,
   given: Omit<DetachOptions, 'submitter'>,
+  readScript: ScriptSource,
 ): Promise<string> {
   const gang = given.gang && (await resolvedGang(system, given.gang, given))
   return await detach(
     system,
     file,
     { ...given, gang, submitter: submitterOf(system) },
-    { prepare: (program) => prepareOutput(system, program, given.items !== undefined) },
+    { readScript, prepare: (program) => prepareOutput(system, program, given.items !== undefined) },
   )
 }
 

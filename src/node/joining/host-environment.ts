@@ -55,8 +55,11 @@ export function hostEnvironment(
       // A kept service inherits from its host instead.
       variablesWith: (given) => (copyVariable in given ? given : { ...submittedVariables(), ...given }),
       searchPathFor: withHostSearchPath,
-      start: async (...call) =>
-        (await import('../working-folders/start-for-person.ts')).startForPerson(stateFolder, ...call),
+      async start(start, ...call) {
+        const { startForPerson } = await import('../working-folders/start-for-person.ts')
+        const { withScriptFolder } = await import('../working-folders/script-folder.ts')
+        return await startForPerson(stateFolder, withScriptFolder(start), ...call)
+      },
       review: async (wanted) => (await import('../working-folders/start-for-person.ts')).reviewOf(stateFolder, wanted),
     },
     async openWorkingFolders(member, filesAt) {

@@ -35,12 +35,13 @@ export async function obstacleOfFolder(path: string, reached = path): Promise<st
 }
 
 async function search(
-  { file, workingFolder, searchPath = process.env['PATH'] ?? '' }: ExecutableQuery,
+  { file, workingFolder, isPinned, searchPath = process.env['PATH'] ?? '' }: ExecutableQuery,
   reach: Reach = (path) => Promise.resolve(path),
 ): Promise<Pick<ExecutableOffer, 'url' | 'obstacle'>> {
   if (process.platform === 'win32') return { obstacle: 'executables are not supported on Windows' }
   const lack = await obstacleOfFolder(workingFolder, await reach(workingFolder))
   if (lack !== undefined) return { obstacle: lack }
+  if (isPinned === true) return { url: pathToFileURL(resolve(workingFolder, file)).href }
   const isPath = file.includes('/')
   let firstObstacle: string | undefined
   for (const folder of isPath ? ['.'] : searchPath.split(delimiter).filter((each) => each !== '')) {

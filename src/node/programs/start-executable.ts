@@ -11,6 +11,7 @@ import type { ChildProcess, ExecutableTerms, ProcessEvents, ProcessSpec } from '
 import { pastShells } from '../../os/past-shells.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
 import { type ChildStreams, launchersOf } from './hosted-child.ts'
+import { withPinnedScript } from './pinned-script.ts'
 import { openPipes } from './pipes.ts'
 import { niceness } from './priority.ts'
 import { findExecutable } from './find-executable.ts'
@@ -36,8 +37,9 @@ export async function startExecutable(
       throw new Error('a memory limit needs Linux')
     const env = { ...(spec.baseEnv ?? process.env), PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
     const plain = { command: [path, ...spec.args], env }
-    const launch = launchersOf(spec).length === 0 && terms.terminal === undefined ? plain : pastShells(plain)
-    const [command = path, ...args] = await commandOf(launch.command, spec, terms)
+    const launch =
+      launchersOf(spec).length === 0 && (terms.terminal ?? terms.script) === undefined ? plain : pastShells(plain)
+    const [command = path, ...args] = await commandOf(withPinnedScript(launch.command, spec), spec, terms)
     tree = new ProcessTree()
     const child = spawn(command, args, {
       stdio: [...(pipes?.childEnds ?? (['pipe', 'pipe', 'pipe'] as const)), terms.terminal ? 'pipe' : 'ignore'],

@@ -141,7 +141,7 @@ export class HostFolders implements WorkingFolders {
         if (sharedHome !== undefined) await createHome(view, folder, sharedHome, spec)
         if (spec.systemFolder === undefined) return await inLocalFolder(view, folder, spec)
         await checkExists(view, folder, folder.path, 'folder')
-        if (folder.program !== undefined) await checkExists(view, folder, folder.program, 'file')
+        if (folder.program !== undefined && !isPinned(spec)) await checkExists(view, folder, folder.program, 'file')
         const placed = placedIn(view, folder, spec)
         return spec.executable === undefined
           ? this.#withModule(view, folder, placed, scratch)
@@ -221,7 +221,7 @@ export class HostFolders implements WorkingFolders {
       scratch.remove()
       throw error
     }
-    await copy.fill(top, program).catch(discard)
+    await copy.fill(top, isPinned(spec) ? undefined : program).catch(discard)
     await copy.checkActivation(path, [program ?? '', ...spec.args]).catch(discard)
     const [warning, ...more] = copy.warnings
     if (warning !== undefined) warn(more.length === 0 ? warning : `${warning} Other such files: ${more.length}.`)
@@ -350,6 +350,11 @@ async function inLocalFolder(view: FilesView, folder: SystemFolder, spec: Proces
   return { ...spec, namespace: view.namespace, launcher }
 }
 
+/** Whether the executable is a script whose text has come with the start. */
+function isPinned({ executable }: ProcessSpec): boolean {
+  return executable?.script?.word === 0
+}
+
 function searchPathOf({ env }: ProcessSpec): string {
   return env['PATH'] ?? process.env['PATH'] ?? ''
 }
@@ -369,7 +374,7 @@ async function withExecutable(view: FilesView, folder: SystemFolder, spec: Proce
   const { search, workingFolder = '/' } = spec
   const file = program === undefined ? search?.name : localPathOf(program, folder, view)
   if (file === undefined) return spec
-  const query = { file, workingFolder, searchPath: spec.env['PATH'] }
+  const query = { file, workingFolder, searchPath: spec.env['PATH'], isPinned: isPinned(spec) }
   const { url, obstacle = '' } = await findExecutable(query, (path) => reachablePathOf(path, folder, view))
   if (url === undefined)
     throw new CardumenError(

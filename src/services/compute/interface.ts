@@ -193,6 +193,7 @@ const executableQuery = objectOf({
   searchPath: optional(text(argumentCharactersMax)),
   /** The submitter's own PATH, which the host extends. It counts only without `searchPath`. */
   submittedPath: optional(text(argumentCharactersMax)),
+  isPinned: optional(truth()),
   /** Sent to other hosts. */
   places: optional(places),
 })
@@ -222,6 +223,7 @@ const exec = {
       terminal: optional(terminalSize),
       supervisor: optional(text(256)),
       stopTimeoutMs: optional(wholeNumber(executableMsMax)),
+      script: optional(objectOf({ word: count, argumentCount: count, bytes: bytes(inputBytesMax) })),
     }),
   }),
   output: objectOf({ process: capability, info: processInfo }),

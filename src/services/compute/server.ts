@@ -439,7 +439,12 @@ export class RunServer {
     const isInHome = isLocal && here.isInHome === true
     const workingFolder = isLocal && !isInHome ? (here.workingFolder ?? query.workingFolder ?? '/') : '/'
     const file = here.file ?? query.file
-    const offer = await processes.findExecutable({ file, workingFolder, searchPath: this.#searchPathOf(query) })
+    const offer = await processes.findExecutable({
+      file,
+      workingFolder,
+      searchPath: this.#searchPathOf(query),
+      isPinned: query.isPinned,
+    })
     if (here.obstacle !== undefined) return { ...offer, workingFolder, url: undefined, obstacle: here.obstacle }
     if (isInHome && file.indexOf('/') > 0)
       return { ...offer, workingFolder, isInHome, fileInHome: file, url: encodeURI(file), obstacle: undefined }

@@ -30,12 +30,22 @@ import { countOf, itemName, type Items } from './items.ts'
 import { executableObstacle } from './later-executable.ts'
 import { describe, type Detached, findDetached, inputOf, latestInputOf, nameInUse } from './inspect.ts'
 import { keyForName } from './program-names.ts'
-import { erase, eraseUnneeded, isPastKeeping, storeVariables, type Variables, variablesOf } from './submission-rows.ts'
+import {
+  erase,
+  eraseUnneeded,
+  isPastKeeping,
+  storeSubmitted,
+  type Submitted,
+  submittedOf,
+  type Variables,
+} from './submission-rows.ts'
+import { type ScriptSource, withScripts } from './scripts.ts'
 import { newTally, type Tally, tallyForRetry } from './tally.ts'
 import { programs } from './detached-run.ts'
 
 export { nameFor, programNamed } from './program-names.ts'
-export { ErasedVariablesError, withVariables } from './submission-rows.ts'
+export { ErasedVariablesError, withSubmitted } from './submission-rows.ts'
+export type { ScriptSource } from './scripts.ts'
 export { programOfRank } from './ranks.ts'
 export { currentCapabilities, reissuedOf, ReplacedRootError } from './reissued.ts'
 export { definePrograms, programs } from './detached-run.ts'
@@ -71,14 +81,15 @@ export interface DetachOptions extends ExecOptions {
 }
 
 interface DetachHooks {
+  /** Left out: its script is read when it starts. */
+  readonly readScript?: ScriptSource | undefined
   /** The program has passed all checks. This is awaited before its run is stored. */
   readonly prepare?: (program: Program) => Promise<void>
 }
 
-interface Submission {
+interface Submission extends Submitted {
   readonly key: string
   readonly program: Program
-  readonly variables: Variables
   /** The program that has the key now. */
   readonly replaced: Program | undefined
 }
@@ -96,7 +107,7 @@ export async function detach(
   system: System,
   file: string,
   given: DetachOptions,
-  { prepare }: DetachHooks = {},
+  { prepare, readScript }: DetachHooks = {},
 ): Promise<string> {
   const { items, atOnce, failuresMax, after: wanted = [], ...single } = given
   const { name, stopTimeoutMs, on, timeoutMs, retries, needs, gang, input, output, submitter, ...rest } = single
@@ -112,7 +123,7 @@ export async function detach(
     const { origin } = await executables.portable(part.file, options)
     return { ...part, origin }
   })
-  const program: Program = {
+  const unpinned: Program = {
     ...(gang && { gang: { ...gang, parts: await Promise.all(parts) } }),
     ...(await executables.portable(file, options)),
     needs,
@@ -122,6 +133,7 @@ export async function detach(
     ...(output !== '/dev/null' && { output, keepsOutput: true }),
     submitter,
   }
+  const { program, scripts } = await withScripts(unpinned, readScript)
   if (encode(program).length > programBytesMax)
     throw new CardumenError('too-large', `The arguments are over ${programBytesMax} bytes.`, {
       hint: 'Put them into a file of its folder.',
@@ -138,7 +150,7 @@ export async function detach(
     await system.runs.delete({ tag: (earlier as Sweep).id })
   }
   const replaced = other && (await inputOf(system, other))[0]
-  return await submitStored(system, { key, program, variables: secret, replaced }, async (stored) => {
+  return await submitStored(system, { key, program, variables: secret, scripts, replaced }, async (stored) => {
     if (items === undefined)
       return await submit(system, 'exec', [stored, { kind: 'run', on, commands: [], after, ...checked }], {
         key,
@@ -166,11 +178,11 @@ function divided(variables: Variables): { readonly open: Variables; readonly sec
 /** Stores the rows of a program, has `start` store its run, and erases the rows of the program that loses the key. */
 async function submitStored(
   system: System,
-  { key, program, variables, replaced }: Submission,
+  { key, program, replaced, ...submitted }: Submission,
   start: (stored: Program) => Promise<string>,
 ): Promise<string> {
   const { engine } = system.internals.member
-  const stored = await storeVariables(system, key, program, variables)
+  const stored = await storeSubmitted(system, key, program, submitted)
   try {
     await start(stored)
   } catch (error) {
@@ -228,10 +240,15 @@ function drawName(system: System, file: string): string {
 }
 
 /**
- * Submits an ended program again, or those items of an ended sweep that have not succeeded. If its variables are erased, it
- * gets those of this process, and `onErased` is called first.
+ * Submits an ended program again, or those items of an ended sweep that have not succeeded. It takes its script
+ * again. If its variables are erased, it gets those of this process, and `onErased` is called first.
  */
-export async function resubmit(system: System, ended: Detached, limits: Limits, onErased?: () => void): Promise<void> {
+export async function resubmit(
+  system: System,
+  ended: Detached,
+  limits: Limits,
+  { readScript, onErased }: Pick<DetachHooks, 'readScript'> & { readonly onErased?: () => void } = {},
+): Promise<void> {
   const { name: key, sweep } = ended
   if (ended.program.round !== undefined)
     throw new CardumenError('option-invalid', `${key} is an item of a sweep.`, { hint: "Give the sweep's name." })
@@ -248,16 +265,22 @@ export async function resubmit(system: System, ended: Detached, limits: Limits, 
   const after = await pinAgain(system, run)
   const timeoutMs = limits.timeoutMs ?? (run.deadlineAtMs && Math.round(run.deadlineAtMs - run.startedAtMs))
   const deadlineMs = (sweep ?? ended.program.needs ?? limits.cores ?? after) === undefined ? timeoutMs : undefined
-  const program = withLimits(ended.program, { ...limits, timeoutMs: deadlineMs === undefined ? timeoutMs : undefined })
+  const limited = withLimits(ended.program, { ...limits, timeoutMs: deadlineMs === undefined ? timeoutMs : undefined })
+  const { member } = system.internals
+  const kept = await submittedOf(member.engine, limited)
+  // From another host, a local script cannot be read. The program then runs the file that its own host has.
+  const { host, folder } = limited.origin
+  const isReachable = folder !== undefined || host === (await system.internals.executables()).ownHost
+  const { program, scripts } = await withScripts(limited, readScript, isReachable ? kept?.scripts : {})
   if ((limits.cores ?? limits.memoryMegabytesMax) !== undefined)
     await checkSubmission(system, program, { on: (input[1] as Pick<Sweep, 'on'>).on, after })
-  const { member } = system.internals
-  const kept = await variablesOf(member.engine, program)
   const isErased =
     program.variables !== undefined && (kept === undefined || isPastKeeping(run.endedAtMs, member.clock.wallMs()))
   if (isErased) onErased?.()
-  const variables = isErased ? divided((await system.internals.executables()).variablesWith({})).secret : (kept ?? {})
-  await submitStored(system, { key, program, variables, replaced: ended.program }, async (stored) => {
+  const variables = isErased
+    ? divided((await system.internals.executables()).variablesWith({})).secret
+    : (kept?.variables ?? {})
+  await submitStored(system, { key, program, variables, scripts, replaced: ended.program }, async (stored) => {
     if (sweep === undefined) {
       const plan: Plan = { ...(input[1] as Plan), after, used: ended.used }
       return await submit(system, 'exec', [stored, plan], { key, deadlineMs })

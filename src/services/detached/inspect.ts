@@ -19,7 +19,7 @@ import { queuedStatus, queuePauseOf } from './queueing.ts'
 import { type ReservedTime, withStart } from './reserved-time.ts'
 
 export { reissuedKeyOf, reissuedPrefix } from './reissued.ts'
-export { variablesOf, variablesPrefix } from './submission-rows.ts'
+export { submittedOf, variablesPrefix } from './submission-rows.ts'
 
 export interface Detached extends Omit<Status, 'state' | 'usage' | 'hostlessSinceMs'>, Partial<Usage> {
   readonly name: string

@@ -1,7 +1,8 @@
 /**
- * The variables of a detached program. They are not in its run, which colleagues read, backups hold and nothing rewrites.
+ * The variables of a detached program, and the text of its script. They are not in its run, which colleagues read, backups
+ * hold and nothing rewrites.
  *
- *     program-variables/ID    the values; a backup keeps only the key
+ *     program-variables/ID    the values and the script; a backup keeps only the key
  *
  * A row is written before the run, and never changed. The run erases it at its success. `eraseUnneeded` finds the rest.
  */
@@ -11,6 +12,7 @@ import { decodeRow, encodeRow } from '../../store/row-formats.ts'
 import type { System } from '../system.ts'
 import { drawId, type Program } from './interface.ts'
 import type { ProgramRun } from './program-run.ts'
+import type { Scripts } from './scripts.ts'
 
 export const variablesPrefix = 'program-variables/'
 /** How long a program that has failed or was killed keeps its variables for a retry. */
@@ -20,11 +22,15 @@ const submissionMsMax = 3_600_000
 
 export type Variables = Readonly<Record<string, string>>
 
-interface Row<Value> {
+export interface Submitted {
+  readonly variables: Variables
+  readonly scripts: Scripts
+}
+
+interface Row extends Submitted {
   /** The key of the run. */
   readonly run: string
   readonly storedAtMs: number
-  readonly value: Value
 }
 
 /** What decides whether a row is still needed. */
@@ -37,40 +43,39 @@ interface Owner {
 /** A program cannot start as it was submitted, since a restore has left it without its variables. */
 export class ErasedVariablesError extends Error {}
 
-/** Resolves to the program with a reference to the stored values. */
-export async function storeVariables(
+/** Resolves to the program with a reference to the new row. */
+export async function storeSubmitted(
   system: System,
   run: string,
   program: Program,
-  value: Variables,
+  submitted: Submitted,
 ): Promise<Program> {
   const { member } = system.internals
-  const names = Object.keys(value)
-  if (names.length === 0) return { ...program, variables: undefined }
+  const names = Object.keys(submitted.variables)
+  if (names.length + Object.keys(submitted.scripts).length === 0) return { ...program, variables: undefined }
   const id = drawId(member)
-  const row: Row<Variables> = { run, storedAtMs: member.clock.wallMs(), value }
+  const row: Row = { run, storedAtMs: member.clock.wallMs(), ...submitted }
   await member.engine.put(variablesPrefix + id, encodeRow(row))
   return { ...program, variables: { id, names: names.join('=') } }
 }
 
-/** Undefined if they are erased. */
-export async function variablesOf(
-  engine: Engine,
-  { variables }: Pick<Program, 'variables'>,
-): Promise<Variables | undefined> {
-  if (variables === undefined) return {}
+/** Undefined if the row is erased. */
+export async function submittedOf(engine: Engine, { variables }: Program): Promise<Submitted | undefined> {
+  if (variables === undefined) return { variables: {}, scripts: {} }
   const entry = await engine.get(variablesPrefix + variables.id)
-  return entry === undefined || entry.value.length === 0 ? undefined : (decodeRow(entry) as Row<Variables>).value
+  return entry === undefined || entry.value.length === 0 ? undefined : (decodeRow(entry) as Row)
 }
 
 /** The program as it is started. @throws ErasedVariablesError */
-export async function withVariables(engine: Engine, program: Program): Promise<Program> {
-  const values = await variablesOf(engine, program)
-  if (values === undefined)
+export async function withSubmitted(engine: Engine, program: Program): Promise<Program> {
+  const submitted = await submittedOf(engine, program)
+  if (submitted === undefined)
     throw new ErasedVariablesError(
       'The variables of this program are erased, or were not in the backup. "cardumen retry" starts it with those of your shell.',
     )
-  return { ...program, options: { ...program.options, env: { ...values, ...program.options.env } } }
+  const { options, origin } = program
+  const scriptBytes = origin.script && submitted.scripts[origin.script.path]
+  return { ...program, scriptBytes, options: { ...options, env: { ...submitted.variables, ...options.env } } }
 }
 
 export async function erase(engine: Engine, { variables }: Program): Promise<void> {
@@ -95,7 +100,7 @@ export async function eraseUnneeded(
   ownerOf: (run: string) => Promise<Owner | undefined>,
 ): Promise<void> {
   for await (const entry of entriesOf(engine, variablesPrefix)) {
-    const row = entry.value.length === 0 ? undefined : (decodeRow(entry) as Row<Variables>)
+    const row = entry.value.length === 0 ? undefined : (decodeRow(entry) as Row)
     if (row !== undefined && nowMs - row.storedAtMs < submissionMsMax) continue
     const owner = row && (await ownerOf(row.run))
     const isOwned = owner !== undefined && variablesPrefix + owner.program.variables?.id === entry.key

@@ -60,6 +60,11 @@ export class Executables {
     this.#caller = caller
   }
 
+  /** Undefined in a system of one machine. */
+  get ownHost(): string | undefined {
+    return this.#caller.project?.host
+  }
+
   async start(file: string, options: PortableExec['options']): Promise<RemoteProgram> {
     // A recipe brings all its variables, and this process has those of an earlier one.
     const env = this.#caller.build === undefined ? this.variablesWith(options.env) : options.env
@@ -147,6 +152,7 @@ function queryOf(
     workingFolder: options.workingFolder,
     ...(origin.folder && { systemFolder: { ...client.stamped(origin.folder), host: origin.host } }),
     searchPath: options.env?.['PATH'],
+    isPinned: origin.script?.word === 0,
     submittedPath: origin.submitter?.searchPath,
     places: origin.host === host ? undefined : origin.places,
   }
@@ -158,7 +164,7 @@ async function exec(
   supervision?: { readonly supervisor: Address; readonly stopTimeoutMs: number },
   followed?: DrainedHosts,
 ): Promise<RemoteProgram> {
-  const { file, options, origin } = wanted
+  const { file, options, origin, scriptBytes } = wanted
   const { args = [], env = {}, priority = 'normal', timeoutMs, memoryMegabytesMax } = options
   const terminal = options.terminal === undefined ? undefined : checkedSize(options.terminal)
   const isAttached = origin.folder !== undefined || terminal !== undefined
@@ -170,6 +176,8 @@ async function exec(
     memoryMegabytesMax,
     ...(terminal && { terminal }),
     ...supervision,
+    ...(origin.script &&
+      scriptBytes && { script: { word: origin.script.word, argumentCount: args.length, bytes: scriptBytes } }),
   }
   const candidates = await candidatesOf(client, member, options.on, followed)
   for (const each of candidates) each.obstacle ??= build?.obstacleOf(each.site.memberId)

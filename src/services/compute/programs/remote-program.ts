@@ -415,7 +415,11 @@ export interface PortableExec {
     readonly submitter?: Submitter
     /** The paths in the caller's project, for other hosts. */
     readonly places: Places | undefined
+    /** Set if the script of a detached program was stored: its position in the command, and that word. */
+    readonly script?: { readonly word: number; readonly path: string } | undefined
   }
+  /** The stored text of that script. It is set only for the start. */
+  readonly scriptBytes?: Uint8Array | undefined
 }
 
 /** The options of `system.exec`. */
