@@ -174,7 +174,7 @@ export const execCommand = defineCommand({
         gang,
         after,
         output: options.output,
-        input: input && (await system.files.create(input)).capability,
+        input: input && (await system.files.create(input, { temporary: true })).capability,
       }
       return await execDetached(system, file, submission)
     }
