@@ -5,9 +5,7 @@
  * name outside the removed tree keeps its contents. Most folders are known to have only one name (`soleKeyOf`). The first
  * one that is not makes the removal read all rows of the directory, once.
  */
-import { reportAs } from '../../base/background-errors.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { engineOutage } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { Standard } from '../../kernel/standard/standard-service.ts'
 import {
@@ -25,7 +23,8 @@ import type { BasicFileStore } from './file-store.ts'
 import { fileNameOf } from './file-names.ts'
 import { leadsNowhere } from './file-records.ts'
 import { type Slot, unlessGone } from './file-slots.ts'
-import { currentRevision, putFolderRow } from './upkeep/rows.ts'
+import { noteRemoval } from './upkeep/discarded-earlier.ts'
+import { currentRevision } from './upkeep/rows.ts'
 
 type RowLocation = Pick<Slot, 'path' | 'name' | 'folder'>
 
@@ -53,11 +52,8 @@ export class Removal {
     const isTree = recursive && (await this.#store.isOwnFolder(capability))
     const afterRevision = isTree ? await currentRevision(member.engine) : undefined
     await this.#removeRow(this.#top, this.#found, recursive)
-    if (afterRevision === undefined || !this.#entered.has(objectIn(capability))) return
-    // Without this note, `undelete` estimates which files had been discarded earlier.
-    await member.engine
-      .transact({ then: [putFolderRow('removal', objectIn(capability), { afterRevision })] })
-      .catch(reportAs(member, 'note the removal of a folder', [...engineOutage, 'disk-full']))
+    if (afterRevision !== undefined && this.#entered.has(objectIn(capability)))
+      await noteRemoval(member, capability, afterRevision)
   }
 
   async #removeRow(location: RowLocation, { capability, version }: Found, recursive: boolean): Promise<void> {

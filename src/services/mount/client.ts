@@ -12,6 +12,7 @@ import { identityOf } from './version-lineage.ts'
 import { NameChanges } from './name-changes.ts'
 import { type FileChanges, OpenFiles } from './open-files.ts'
 import { Spool } from './spool.ts'
+import { TreeRemovals } from './tree-removals.ts'
 import { WriteBack } from './write-back.ts'
 
 export { attributesOf, isWritable } from './attributes.ts'
@@ -49,7 +50,14 @@ export class MountedFiles {
     this.inodes = new Inodes(system, options.kernel, (folder, name) => this.files.inUseAt(folder, name))
     this.#writeBack = new WriteBack(system, this.inodes, new Spool(this.spool, system.internals.member.crypto), options)
     this.files = new OpenFiles(system, this.inodes, this.#writeBack, options)
-    this.folders = new Folders(this.inodes, this.files, this.#writeBack, this.#names, options.status)
+    this.folders = new Folders(
+      this.inodes,
+      this.files,
+      this.#writeBack,
+      this.#names,
+      new TreeRemovals(system),
+      options.status,
+    )
   }
 
   /** When a transfer last advanced, by the member's monotonic clock. */

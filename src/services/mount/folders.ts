@@ -24,6 +24,7 @@ import type { Effect, NameChanges } from './name-changes.ts'
 import type { OpenFiles } from './open-files.ts'
 import { outlast } from './outlast-outages.ts'
 import { specialTargets, typeOf } from './special-files.ts'
+import type { TreeRemovals } from './tree-removals.ts'
 import type { WriteBack } from './write-back.ts'
 
 const statusName = 'system'
@@ -50,11 +51,20 @@ export class Folders {
   readonly #open: OpenFiles
   readonly #writeBack: WriteBack
   readonly #names: NameChanges
+  readonly #removals: TreeRemovals
   readonly #status: ReadonlyMap<string, StatusFolders[string]>
   /** The inodes of /system, by path. They are reused, because programs such as cp check that a file keeps its inode. */
   readonly #statusInodes = new BoundedMap<string, Inode>(statusInodesMax)
 
-  constructor(inodes: Inodes, open: OpenFiles, writeBack: WriteBack, names: NameChanges, status: StatusFolders) {
+  constructor(
+    inodes: Inodes,
+    open: OpenFiles,
+    writeBack: WriteBack,
+    names: NameChanges,
+    removals: TreeRemovals,
+    status: StatusFolders,
+  ) {
+    this.#removals = removals
     this.#names = names
     this.#inodes = inodes
     this.#open = open
@@ -232,18 +242,24 @@ export class Folders {
     const change = await this.admit(caller, isGivingUp ? [] : this.#writeBack.filesOf(caller).filter(isKept))
     await inTurns(removed, async () => {
       let last: Seen | undefined
+      let revision: number | undefined
       const remove = () =>
-        this.#changeAsSeen(folder, name, (seen) => {
+        this.#changeAsSeen(folder, name, async (seen) => {
           if (isFolder && seen?.kind !== 'folder') throw new Refusal(seen === undefined ? 'ENOENT' : 'ENOTDIR')
           if (!isFolder && seen?.kind === 'folder') throw new Refusal('EISDIR')
           last = seen ?? last
-          return folder.stored.remove(name, seen)
+          revision = await folder.stored.remove(name, seen)
         })
       // A file with changes is still shown after another host has removed it.
       await change(folder, name, remove, { what: 'removed', folder, name }).catch(
         isDirty(removed.at(-1)) ? recoverWith(undefined, 'name-unknown') : undefined,
       )
       for (const inode of removed) this.#onUnlinked(inode, name, last)
+      await this.#removals.onRemoved(
+        caller,
+        revision,
+        isFolder && revision !== undefined ? last?.capability : undefined,
+      )
     })
   }
 

@@ -162,3 +162,15 @@ for (const how of ['purged', 'bounded'])
         assert.ok(found === (name === 'rewrite' ? 'ESTALE' : text), `${name}: ${found.slice(0, 20)}`)
       }
     }))
+
+it('undelete gives a folder as rm found it, although rm followed a discard at once and then paused', () =>
+  playTwoMounts(async ({ world, system: { files }, a }) => {
+    for (const name of ['first', 'last', 'wrong']) await files.put(`/d/${name}`, name, { parents: true })
+    const rm = { ...caller, pid: 2, name: 'rm (pid 2)' }
+    await a.unlink(caller, '/d/wrong')
+    await a.unlink(rm, '/d/first')
+    await world.sleep(5_000)
+    await a.unlink(rm, '/d/last')
+    await a.rmdir(rm, '/d')
+    assert.deepEqual((await files.undelete('/d')).discarded, ['/d/wrong'])
+  }))

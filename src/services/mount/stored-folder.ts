@@ -94,20 +94,25 @@ export class StoredFolder {
     return { kind: 'folder', name, capability: asFoundIn(parent, capability), version, modifiedMs: enteredMs, mode }
   }
 
-  /** @param seen - what the name leads to. @throws CardumenError `name-clash` if its row has changed. */
-  async remove(name: string, seen: Seen | undefined): Promise<void> {
+  /**
+   * Resolves to the revision of the removal, if the directory has made it in one step.
+   * @param seen - what the name leads to.
+   * @throws CardumenError `name-clash` if its row has changed.
+   */
+  async remove(name: string, seen: Seen | undefined): Promise<number | undefined> {
     const rowName = rowNameOf(name)
     if (seen?.kind === 'file')
-      await this.#change(
+      return await this.#change(
         (client, call) => client.remove({ path: [rowName], expected: seen.version }, call),
         () => this.files.remove(name, { expected: seen.version }),
       )
-    else if (seen?.kind === 'folder')
-      await this.#change(
+    if (seen?.kind === 'folder')
+      return await this.#change(
         (client, call) => client.removeFolder({ name: rowName, folder: seen.capability }, call),
         () => this.files.remove(name, { expected: seen.version }),
       )
-    else await this.times.learnFrom(() => this.files.remove(name))
+    await this.times.learnFrom(() => this.files.remove(name))
+    return undefined
   }
 
   /** The paths begin at this folder. */
@@ -140,17 +145,20 @@ export class StoredFolder {
     await this.#call((client, call) => client.setAttributes({ modifiedMs }, call))
   }
 
-  async #change(inOneStep: Calling, throughFiles: () => Promise<void>): Promise<void> {
+  async #change(inOneStep: Calling, throughFiles: () => Promise<void>): Promise<number | undefined> {
     try {
-      if ((await this.#ownStore()) !== undefined) return await this.#call(inOneStep)
+      if ((await this.#ownStore()) !== undefined) return (await this.#call(inOneStep)).version
     } catch (error) {
       if (!isCardumenError(error) || error.executed !== 'no' || isOutage(error)) throw error
     }
     await this.times.learnFrom(throughFiles)
+    return undefined
   }
 
-  async #call(calling: Calling): Promise<void> {
-    await this.times.learnFrom(() => this.#system.internals.directories.connection.change(this.capability, {}, calling))
+  #call(calling: Calling): Promise<Written> {
+    return this.times.learnFrom(() =>
+      this.#system.internals.directories.connection.change(this.capability, {}, calling),
+    )
   }
 
   /** Undefined for a folder of another server. */
