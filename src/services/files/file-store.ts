@@ -33,7 +33,7 @@ import {
 } from './interface.ts'
 import { collected, rangeOf } from './file-options.ts'
 import { Records } from './file-records.ts'
-import { attributesAfter, attributesOf, contentsOf, type FileRecord, recordKeyOf } from './rows.ts'
+import { attributesAfter, attributesOf, contentsOf, type FileRecord, isKept, recordKeyOf } from './rows.ts'
 import { serveFiles } from './server.ts'
 import { History } from './upkeep/folder-history.ts'
 import { offerUpkeep } from './upkeep/offer-upkeep.ts'
@@ -166,6 +166,7 @@ export class BasicFileStore {
     const { copies = copiesDefault, durability = 'synced', touchedMsMin = 0, defer } = options
     const issuer = await this.records.issuer()
     const object = drawObject(this.member.random)
+    const mayLookKept = options.isKept === true || (path === undefined && options.lineage === undefined)
     const recordOf = (contents: FileContents, modifiedMs?: number): FileRecord => {
       const nowMs = this.member.clock.wallMs()
       return {
@@ -177,7 +178,7 @@ export class BasicFileStore {
         ...attributesOf(options),
         lineage: options.lineage,
         ...(options.isPlaceholder === true && { isPlaceholder: true }),
-        ...(options.isKept === true && { isKept: true }),
+        ...(mayLookKept && { isKept: options.isKept === true }),
         ...(durability !== 'synced' && { isUnsynced: true }),
       }
     }
@@ -332,13 +333,13 @@ export class BasicFileStore {
     if (!(await this.records.isOwn(capability))) return false
     const { object, record } = await this.records.open(capability, 'link')
     await this.records.touch(object)
-    return record.isKept === true
+    return isKept(record)
   }
 
   /** Call this once a kept file has a name. From then on, it lives as long as something names it. */
   async release(capability: Capability): Promise<void> {
     await this.records
-      .change(objectIn(capability), { isKept: undefined })
+      .change(objectIn(capability), { isKept: false })
       .catch(recoverWith(undefined, 'object-unknown'))
       .catch(reportAs(this.member, 'leave a file to its path', engineOutage))
   }

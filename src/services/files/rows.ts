@@ -28,7 +28,7 @@ export interface FileRecord extends FileAttributes, FileLineage, FileContents {
   readonly isUnsynced?: boolean | undefined
   /** True if a mount has stored it empty while its program could still write, and has not seen it left empty since. */
   readonly isPlaceholder?: boolean | undefined
-  /** True if it was created without a path and has never had one. Its capability may be anywhere, so it is not collected. */
+  /** See `isKept`. Unset in older rows, and where the path or the lineage tells. */
   readonly isKept?: boolean | undefined
   readonly createdMs: number
   readonly modifiedMs: number
@@ -39,6 +39,15 @@ export interface FileRecord extends FileAttributes, FileLineage, FileContents {
   readonly path: string | undefined
   /** When a pass of the collector found that nothing names it. */
   readonly condemnedMs: number | undefined
+}
+
+/**
+ * Whether a program has created the file without a path, and has never given it one. Its capability may be anywhere, so it
+ * is not collected. In an older row, naming the file has left only a later `touchedMs`.
+ */
+export function isKept(record: FileRecord): boolean {
+  const { path, lineage, createdMs, touchedMs } = record
+  return record.isKept ?? (path === undefined && lineage === undefined && touchedMs === createdMs)
 }
 
 export function objectOfKey(key: string): number {

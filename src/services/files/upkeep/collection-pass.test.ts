@@ -17,6 +17,7 @@ import { defineTopic } from '../../coordination/topics/interface.ts'
 import { collect, newFileMs } from './collection-pass.ts'
 import { collectFully, exists, graceMs, listed, play, removedFile } from './fixtures/passes.ts'
 import { ObjectMarks } from './object-marks.ts'
+import { objectIn } from '../../naming/file-objects.ts'
 import { graceMsDefault } from '../../contents/interface.ts'
 import { readRow, setGraceMs } from './rows.ts'
 import { checkEveryMs, firstCheckMs, offerUpkeep, passEveryMs } from './offer-upkeep.ts'
@@ -102,13 +103,15 @@ describe('a file is kept by', () => {
     play(async (system, world) => {
       const { files } = system
       const { capability: file } = await files.create('invoice')
+      const { capability: older } = await files.create('older')
+      await (await system.internals.fileStore()).records.change(objectIn(older), { isKept: undefined })
       const { capability: copy } = await files.copy(file, '/copy')
       await assert.rejects(files.link('/copy', file, { expected: 'absent' }), { code: 'name-clash' })
       await files.remove('/copy')
       world.inject({ kind: 'clock-jump', member: 'm1', atMs: 0, jumpMs: newFileMs })
       await system.sleep(1)
       await collectFully(system)
-      assert.deepEqual([await exists(system, file), await exists(system, copy)], [true, false])
+      assert.deepEqual(await Promise.all([file, older, copy].map((each) => exists(system, each))), [true, true, false])
       await files.link('/named', file)
       await files.remove('/named')
       await collectFully(system)

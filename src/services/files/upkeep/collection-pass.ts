@@ -21,7 +21,7 @@ import {
   removedPrefix,
 } from '../../naming/directory/client.ts'
 import { decodeFolderMode, folderModePrefix, putFolderMode } from '../../naming/folder-modes.ts'
-import { decodeRecord, encodeRecord, type FileRecord, objectOfKey, recordPrefix } from '../rows.ts'
+import { decodeRecord, encodeRecord, type FileRecord, isKept, objectOfKey, recordPrefix } from '../rows.ts'
 import { Marking, type UpkeepParts } from './marking.ts'
 import { forgetUnreferenced } from './plain-values.ts'
 import { type Collected, dutyKeys, putRow, readRow, upkeepPrefix } from './rows.ts'
@@ -151,10 +151,10 @@ class Pass {
       for (const entry of entries) {
         if (entry.revision > this.#marking.fromRevision || this.#marking.mentionsOf(objectOfKey(entry.key)) > 0)
           continue
-        const { isKept, condemnedMs } = decodeRecord(entry)
-        if (isKept === true) continue
+        const record = decodeRecord(entry)
+        if (isKept(record)) continue
         hasUnnamed = true
-        if (this.#isOver(condemnedMs)) return { hasUnnamed, mayDelete: true }
+        if (this.#isOver(record.condemnedMs)) return { hasUnnamed, mayDelete: true }
       }
     return { hasUnnamed, mayDelete: false }
   }
@@ -222,7 +222,7 @@ class Pass {
       value: encodeRecord({ ...record, condemnedMs }),
     })
     const isCondemned = record.condemnedMs !== undefined
-    if (entry.revision > this.#marking.fromRevision || record.isKept === true) return judged('kept')
+    if (entry.revision > this.#marking.fromRevision || isKept(record)) return judged('kept')
     if (this.#marking.mentionsOf(object) > 0) return isCondemned ? judged('reprieved', put()) : judged('kept')
     const isRemoved = this.#marking.isRemoved(object)
     if (isCondemned)

@@ -12,7 +12,7 @@ import type { Owned } from '../../../kernel/ownership.ts'
 import type { Entry, Operation } from '../../../platform/engine.ts'
 import { Scanner } from '../../../store/scanner.ts'
 import { decodeRemovedRow, headKeyOf, removedPrefix, removedPrefixOf } from '../../naming/directory/client.ts'
-import { decodeRecord, encodeRecord } from '../rows.ts'
+import { decodeRecord, encodeRecord, isKept } from '../rows.ts'
 import { beyondDefaultBound, wholeVersionsKept } from './default-bound.ts'
 import { folderRows, readFolderRow } from './rows.ts'
 import { CountedContents, removedMsOf, Subtree, type WalkedRow } from './subtree.ts'
@@ -138,7 +138,7 @@ function expiryOf(row: WalkedRow): Operation[] {
   if (row.record === undefined) return deletion
   const record = decodeRecord(row.record)
   // A program that has touched the file since its removal relies on a whole grace, and may be about to name it.
-  if (record.isKept === true || record.touchedMs > Math.max(record.createdMs, removedMsOf(row) ?? 0)) return deletion
+  if (isKept(record) || record.touchedMs > Math.max(record.createdMs, removedMsOf(row) ?? 0)) return deletion
   return [...deletion, { kind: 'put', key: row.record.key, value: encodeRecord({ ...record, condemnedMs: 0 }) }]
 }
 
