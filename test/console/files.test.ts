@@ -101,6 +101,13 @@ describe('the view Files', () => {
     assert.equal(await refusalOf(download('/new/absent')), '422 name-unknown')
   })
 
+  it('gives the contents behind a link, and does not replace a write-protected file', async () => {
+    await system.files.put('/raw/run', 'old', { mode: 0o444, parents: true })
+    await system.files.put('/raw/latest', 'run', { isSymbolicLink: true })
+    assert.match(await refusalOf(shared.upload({ path: '/raw/run', overwrite: '' }, 'new')), /access-refused/)
+    assert.equal(await (await shared.download('/raw/latest')).text(), 'old')
+  })
+
   it('transfers files only for its own page, with a session, and uploads only if changes are allowed', async () => {
     await system.files.put('/guarded', 'secret')
     const { url, upload, download } = shared
