@@ -20,8 +20,9 @@ import { capacityOf } from '../node/detached/pool/host-capacity.ts'
 import { hostSetting, hostSettings } from '../node/local/host-settings.ts'
 import { ownEnvironment } from '../node/local/member-environment.ts'
 import { daemonTitleOf } from '../node/daemons/other-hosts.ts'
-import { isHostFolder, locationOf, stateFolderOf } from '../node/local/state-folder.ts'
-import { joinAsDaemon } from '../node/join.ts'
+import { isHostFolder, locationAt, locationOf, stateFolderOf } from '../node/local/state-folder.ts'
+import type { DaemonParts } from '../node/detached/program-member.ts'
+import { joinAsCommand, joinAsDaemon } from '../node/join.ts'
 import { StopRequests } from '../os/stop-requests.ts'
 import { detachedFeature } from '../platform/processes.ts'
 import { keeperFeature } from '../services/compute/keeper/interface.ts'
@@ -163,7 +164,7 @@ class Daemon {
       system.onStop((options) => this.#stop('asked to', options))
       if ((await mayServe?.(system)) === false) return await ended
       system.internals.presence.announce()
-      await system.offerRun({ threads })
+      const offer = await system.offerRun({ threads })
       await system.offerDirectory()
       log(name, `joined as ${system.internals.member.address}, pid ${process.pid}`, {
         address: system.internals.member.address,
@@ -173,7 +174,7 @@ class Daemon {
       offerSamplingSoon(system)
       system.internals.member.onceInUse(keeperFeature, () => offerKeepingOf(system))
       system.internals.member.onceInUse(filesFeature, () => offerUpkeepOf(system))
-      system.internals.member.onceInUse(detachedFeature, () => offerDetachedOf(system))
+      system.internals.member.onceInUse(detachedFeature, () => offerDetachedOf(system, offer))
       settleSoon()
       const how = await ended
       const { failure } = system.internals.member.engine
@@ -224,9 +225,11 @@ function offerKeepingOf(system: System): void {
     })
 }
 
-function offerDetachedOf(system: System): void {
+function offerDetachedOf(system: System, offer: DaemonParts['offer']): void {
+  const join: DaemonParts['join'] = (command, options) =>
+    joinAsCommand(command, { ...locationAt(system.stateFolder), ...options, create: false })
   void import('../node/detached/offer.ts')
-    .then(({ offerDetached }) => offerDetached(system))
+    .then(({ offerDetached }) => offerDetached(system, { offer, join }))
     .catch((error: unknown) => log(system.name, `takes no detached programs: ${messageOf(error)}`, { level: 'warn' }))
 }
 

@@ -19,7 +19,8 @@ import { isOutage } from '../services/mount/client.ts'
 import type { UnstoredDetails } from '../services/mount/interface.ts'
 import { isHomeDotfile } from '../node/local/host-settings.ts'
 import { joinAsCommand } from '../node/join.ts'
-import { supervisorTag, supervisorVariable } from '../platform/processes.ts'
+import { isProgramMemberOf } from '../services/compute/interface.ts'
+import { supervisorLeaseVariable, supervisorTag, supervisorVariable } from '../platform/processes.ts'
 import type { System } from '../services/system.ts'
 import { onInterruption } from './shell/interruption.ts'
 
@@ -47,13 +48,16 @@ try {
   await using system = await joinAsCommand('mount', {
     tags: supervisor ? { [supervisorTag]: supervisor } : {},
     rejoin: supervisor === undefined,
+    ...(supervisor !== undefined && { leaseTtlMs: Number(process.env[supervisorLeaseVariable]) }),
     logger: { warn: onFailure, error: onFailure },
   })
   if (supervisor !== undefined) {
-    system.onMemberLeft(({ address }) => {
-      if (address === supervisor) stop(undefined)
+    const isSupervised = (): boolean =>
+      system.members().some((entry) => entry.address === supervisor || isProgramMemberOf(entry, supervisor))
+    system.onMemberLeft(() => {
+      if (!isSupervised()) stop(undefined)
     })
-    if (!system.members().some(({ address }) => address === supervisor)) throw new Error(`${supervisor} has left.`)
+    if (!isSupervised()) throw new Error(`${supervisor} has left.`)
   }
   await system.directory.sequence()
   {

@@ -120,6 +120,13 @@ export async function storedMembers(engine: Pick<Engine, 'list'>): Promise<Membe
   return entries.flatMap(({ key, value, lease }) => readRow(key, value, lease)?.entry ?? [])
 }
 
+/** Undefined if the member has left. */
+export async function storedLeaseOf(engine: Pick<Engine, 'get'>, of: Address): Promise<string | undefined> {
+  const key = prefix + memberOf(of)
+  const row = await engine.get(key)
+  return row !== undefined && readRow(key, row.value, row.lease)?.address === of ? row.lease : undefined
+}
+
 /**
  * A condition that fails once the member's lease has ended. It also fails after the member has changed its row, so ask again then.
  * @throws CardumenError `lease-lost`

@@ -106,6 +106,8 @@ export interface Engine {
   inheritedLeases?(): Promise<ReadonlySet<LeaseId>>
   /** While this process holds a lease, calls the listener soon after each restart or failover of the server. */
   onServerStarted?(listener: () => void): void
+  /** Ends the lease of another process, which the caller has seen dead. Unset if the engine notices such deaths by itself. */
+  endLeaseOfDead?(lease: LeaseId): Promise<void>
   /** Hints that the lease's holder may have died: the engine checks immediately instead of at its next interval. */
   suspect(lease: LeaseId): void
   /**

@@ -112,6 +112,12 @@ export const detachedWork = 'cardumen.programs'
 /** The mount of a detached program gets its supervisor in this variable, and shows it in this tag. */
 export const supervisorVariable = 'CARDUMEN_SUPERVISOR'
 export const supervisorTag = 'supervisor'
+/** That mount's lease is as long as that of the member that runs the program. */
+export const supervisorLeaseVariable = 'CARDUMEN_SUPERVISOR_LEASE_MS'
+/** The command of the member under which a daemon's detached programs run (`src/node/detached/program-member.ts`). */
+export const supervisorCommand = 'supervisor'
+/** The lease of that member and of its mounts. With its margins, it outlasts a cut of five minutes. */
+export const programLeaseTtlMs = 330_000
 
 /** The size of a terminal, in characters. */
 export interface TerminalSize {

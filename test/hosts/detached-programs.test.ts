@@ -38,7 +38,8 @@ describe('a detached program', slowWithEtcd.skip === false ? slowWithFuse : slow
   before(async () => {
     machines = new Machines()
     a = await machines.init()
-    b = await machines.join('b')
+    // Its programs start elsewhere soon after it is paused.
+    b = await machines.join('b', 0, '--lease', '10s')
     c = await machines.join('c')
     system = await join({ home: a.home, leaseTtlMs: 120_000 })
     a.use(system)

@@ -262,6 +262,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     return String(drawId())
   }
 
+  endLeaseOfDead(id: LeaseId): Promise<void> {
+    return this.revoke(id)
+  }
+
   /** Earlier writes may need the lease. */
   protected override async revoke(id: LeaseId): Promise<void> {
     await this.#writes.settled()

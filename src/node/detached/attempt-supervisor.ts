@@ -22,6 +22,7 @@ import {
   personOf,
   type PollRequest,
   type Program,
+  programMemberName,
   type Report,
   supervisorName,
   SupervisorService,
@@ -40,6 +41,7 @@ import { outputPathOf } from './output-pattern.ts'
 import { MpiRanks } from './mpi/mpi-ranks.ts'
 import { capacityOf } from './pool/host-capacity.ts'
 import { gpusOf, withGpus } from './pool/gpus.ts'
+import type { ProgramMember } from './program-member.ts'
 import { TerminalLines } from './terminal-lines.ts'
 import { UnreportedLines } from './unreported-lines.ts'
 
@@ -58,31 +60,53 @@ const lastOutputMs = 30_000
 /** The first cleanup comes early, since a daemon on a laptop may not live for an hour. */
 const cleanup = { firstMs: 300_000, everyMs: 3_600_000 }
 
-export async function offerSupervision(system: System): Promise<void> {
+/** A member that runs attempts for the daemon of this name. */
+interface Runner {
+  readonly system: System
+  readonly daemon: string
+  readonly slices: TimeSlices
+  readonly mpi: MpiRanks
+}
+
+/** @param separate - set if the programs are to run under a member of their own. */
+export async function offerSupervision(system: System, separate?: ProgramMember): Promise<void> {
   const { member } = system.internals
   const attempts = new Map<string, Attempt>()
   const ended: string[] = []
   const runningNames = new Map<string, string>()
-  const slices = new TimeSlices(member)
-  const mpi = new MpiRanks(system)
+  const own = runnerOf(system, member.id)
+  const runners = new Map([[system, own]])
   const onEnded = (attempt: string): void => {
     runningNames.delete(attempt)
     ended.push(attempt)
     if (ended.length > endedAttemptsMax) attempts.delete(ended.shift() ?? '')
   }
-  const begin = (request: PollRequest): Attempt => {
-    const attempt = outsideRequests(() => new Attempt(system, request, slices, mpi))
+  const begin = (request: PollRequest, runner: Runner): Attempt => {
+    const wanted = ended.includes(request.attempt) ? { ...request, shouldStop: true } : request
+    const attempt = outsideRequests(() => new Attempt(runner, wanted))
     attempts.set(request.attempt, attempt)
     runningNames.set(request.attempt, request.run.key)
     void attempt.ended.then(() => onEnded(request.attempt))
     return attempt
   }
-  const poll = (request: PollRequest): Promise<Report> => {
-    const attempt =
-      attempts.get(request.attempt) ??
-      begin(ended.includes(request.attempt) ? { ...request, shouldStop: true } : request)
+  const serveOn = async (other: System): Promise<void> => {
+    runners.set(other, runnerOf(other, member.id))
+    void other.ended.then(() => runners.delete(other))
+    await serve(other, programMemberName, () => closeAttemptsOf(other))
+  }
+  const attemptOf = async (request: PollRequest): Promise<Attempt> => {
+    const known = attempts.get(request.attempt)
+    if (known !== undefined) return known
+    const use = request.shouldStop ? undefined : await outsideRequests(() => separate?.use(serveOn))
+    // Another poll may have begun it meanwhile.
+    const attempt = attempts.get(request.attempt) ?? begin(request, runners.get(use?.system ?? system) ?? own)
+    if (use !== undefined) void attempt.ended.then(() => use.release(attempt.reported))
+    return attempt
+  }
+  const poll = async (request: PollRequest): Promise<Report> => {
+    const attempt = await attemptOf(request)
     if (request.shouldStop) attempt.stop()
-    return attempt.report(request.after)
+    return await attempt.report(request.after)
   }
   const stop = (request: Pick<PollRequest, 'attempt'>): boolean => {
     const attempt = attempts.get(request.attempt)
@@ -92,7 +116,7 @@ export async function offerSupervision(system: System): Promise<void> {
     return ended.includes(request.attempt)
   }
   const launches = (request: LaunchesRequest): Launches => ({
-    open: mpi.exchange(request),
+    open: [...runners.values()].flatMap(({ mpi }) => mpi.exchange(request)),
     isOver: ended.includes(request.attempt),
   })
   const offer = (): Offer => ({
@@ -101,13 +125,24 @@ export async function offerSupervision(system: System): Promise<void> {
     networkAddress: member.endpoints.flatMap((each) => /^tls:(.+):\d+$/.exec(each)?.[1] ?? [])[0] ?? '127.0.0.1',
   })
   const running = (): string[] => [...runningNames.values()]
-  const onClosing = async (): Promise<void> => {
-    await Promise.all([...attempts.values()].map((attempt) => attempt.close()))
+  const closeAttemptsOf = async (closing: System): Promise<void> => {
+    await Promise.all(
+      attempts
+        .values()
+        .filter((each) => each.system === closing)
+        .map((each) => each.close()),
+    )
   }
-  // The first server only holds up the member's close, while the second goes on reporting.
-  await member.serve(SupervisorService, { poll, stop, launches, offer, running }, { isAuxiliary: true, onClosing })
-  const options = { name: supervisorName, isAuxiliary: true, closesLast: true, concurrency: pollsAtOnce }
-  await member.serve(SupervisorService, { poll, stop, launches, offer, running }, options)
+  const serve = async (on: System, name: string, onClosing: () => Promise<void>): Promise<void> => {
+    const handlers = { poll, stop, launches, offer, running }
+    // The first server only holds up the member's close, while the second goes on reporting.
+    await on.internals.member.serve(SupervisorService, handlers, { isAuxiliary: true, onClosing })
+    const options = { name, isAuxiliary: true, closesLast: true, concurrency: pollsAtOnce }
+    await on.internals.member.serve(SupervisorService, handlers, options)
+  }
+  await serve(system, supervisorName, async () => {
+    await Promise.all([closeAttemptsOf(system), separate?.closeWithDaemon()])
+  })
   scheduleCleanup(system, cleanup.firstMs)
   // The system may have been down for longer than variables are kept.
   if (isFirstSupervisor(system)) eraseOld(system)
@@ -121,6 +156,10 @@ function eraseOld(system: System): void {
   eraseOldSubmissions(system).catch(
     reportAs(system.internals.member, 'erase the variables of ended programs', anyOutage),
   )
+}
+
+function runnerOf(system: System, daemon: string): Runner {
+  return { system, daemon, slices: new TimeSlices(system.internals.member), mpi: new MpiRanks(system) }
 }
 
 /** Only the first supervisor does the work. Two at once would do no harm. */
@@ -157,6 +196,7 @@ class Attempt {
   /** Resolves when the program has ended and its files are stored. */
   readonly ended: Promise<void>
   readonly #system: System
+  readonly #daemon: string
   readonly #stopping = Promise.withResolvers<void>()
   readonly #reported = Promise.withResolvers<void>()
   #isStopping: boolean
@@ -168,8 +208,9 @@ class Attempt {
   #wasPolled = true
   readonly #wakeup = new Wakeup()
 
-  constructor(system: System, request: PollRequest, slices: TimeSlices, mpi: MpiRanks) {
+  constructor({ system, daemon, slices, mpi }: Runner, request: PollRequest) {
     this.#system = system
+    this.#daemon = daemon
     this.#isStopping = request.shouldStop
     const onError = reportAs(system.internals.member, 'read the run of a detached program', anyOutage)
     const timer = setInterval(() => void this.#stopIfOrphaned(request.run).catch(onError), unattendedMs).unref()
@@ -182,6 +223,15 @@ class Attempt {
       this.#outcome = { ...outcome, usage: await this.#usage }
       this.#wakeup.wake()
     })
+  }
+
+  get system(): System {
+    return this.#system
+  }
+
+  /** Resolves when its run has fetched the outcome. */
+  get reported(): Promise<void> {
+    return this.#reported.promise
   }
 
   stop(): void {
@@ -279,9 +329,9 @@ class Attempt {
   }
 
   #interruption(): Outcome | undefined {
-    const { id, isClosing, endError } = this.#system.internals.member
+    const { isClosing, endError } = this.#system.internals.member
     if (isClosing || endError !== undefined)
-      return { kind: 'interrupted', reason: `Stopped, because ${id} is leaving.` }
+      return { kind: 'interrupted', reason: `Stopped, because ${this.#daemon} is leaving.` }
     return this.#isStopping ? { kind: 'interrupted', reason: 'Stopped on request.', isRequested: true } : undefined
   }
 

@@ -1,5 +1,6 @@
 /** What its role means for a member that joins. */
 import type { MemberRole } from '../../kernel/member-role.ts'
+import { supervisorCommand } from '../../platform/processes.ts'
 
 export interface RoleSwitches {
   /** False where the process prints its own errors. */
@@ -55,6 +56,7 @@ const byRole: Readonly<Record<MemberRole, RoleSwitches>> = {
 /** The commands that differ from the others. */
 const byCommand: ReadonlyMap<string | undefined, RoleSwitches> = new Map([
   ['up', { ...command, takesWork: true }],
+  [supervisorCommand, { ...command, isSupervised: true, followsRoot: true }],
   ['status', looking],
   ['doctor', looking],
   ['down', looking],

@@ -71,7 +71,7 @@ export class HostFolders implements WorkingFolders {
   #isClosed = false
 
   constructor(member: Member, filesAt: (root: Capability) => Files, host: HostPaths, mounting: MountOptions) {
-    this.#mounts = new SharedMounts(mounting)
+    this.#mounts = new SharedMounts(mounting, member.leaseTtlMs)
     this.#member = member
     this.#filesAt = filesAt
     this.#host = host

@@ -11,7 +11,12 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
-import { type ChildProcess, type MountNamespace, supervisorVariable } from '../../platform/processes.ts'
+import {
+  type ChildProcess,
+  type MountNamespace,
+  supervisorLeaseVariable,
+  supervisorVariable,
+} from '../../platform/processes.ts'
 import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
 import { checkedMountPoint } from '../mount/mount-points.ts'
 import { CannotMount, Mount, type MountOptions, type MountView, type Unstored } from '../mount/mount.ts'
@@ -70,6 +75,7 @@ interface Shared {
 
 export class SharedMounts {
   readonly #options: MountOptions
+  readonly #leaseTtlMs: number
   readonly #mounts = new Map<string, Shared>()
   /** The sessions of recent programs, including those that have ended. */
   readonly #sessions = new BoundedMap<number, true>(sessionsRememberedMax)
@@ -78,8 +84,9 @@ export class SharedMounts {
   #hasMounted = false
   #isClosed = false
 
-  constructor(options: MountOptions) {
+  constructor(options: MountOptions, leaseTtlMs: number) {
     this.#options = options
+    this.#leaseTtlMs = leaseTtlMs
   }
 
   /**
@@ -161,7 +168,10 @@ export class SharedMounts {
     const env = {
       ...this.#options.env,
       [capabilitiesVariable]: capabilitiesText({ root }),
-      ...(supervisor !== undefined && { [supervisorVariable]: supervisor }),
+      ...(supervisor !== undefined && {
+        [supervisorVariable]: supervisor,
+        [supervisorLeaseVariable]: String(this.#leaseTtlMs),
+      }),
     }
     const users = new Set<User>()
     const onUnstored = (unstored: Unstored): void => this.#onUnstored(users, unstored)

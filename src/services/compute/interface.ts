@@ -15,6 +15,8 @@
  * Each answer begins with the last kind, so a caller learns how busy the server is without asking. Programs are started
  * with `start` and executables with `exec`, which return the capability of a process object.
  */
+import { commandOf, productTagsOf } from '../../kernel/member-role.ts'
+import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { OpenBundle } from '../../platform/bundle-files.ts'
@@ -24,6 +26,8 @@ import {
   otherMountPointsMax,
   personCharactersMax,
   signalNames,
+  supervisorCommand,
+  supervisorTag,
 } from '../../platform/processes.ts'
 import { projectKinds } from '../../platform/project.ts'
 import { defineService } from '../../kernel/service.ts'
@@ -45,6 +49,11 @@ import { capabilitiesMax } from '../naming/environment.ts'
 
 /** The service name of members that offer to run functions and programs. */
 export const runName = 'run'
+
+/** Whether this is the member under which that daemon's detached programs run. */
+export function isProgramMemberOf(entry: MemberEntry, daemon: string): boolean {
+  return commandOf(entry) === supervisorCommand && productTagsOf(entry)[supervisorTag] === daemon
+}
 
 /** The threads of a run server, for the durable runs of its member. */
 export interface Threads {

@@ -101,6 +101,8 @@ export class RunServer {
     if (folders === undefined) throw new CardumenError('process-failed', 'A simulated program has no working folder.')
     return folders
   })
+  /** The servers of other members of this process, whose programs count as this one's. */
+  readonly #alongside = new Set<RunServer>()
   #capability: Capability | undefined
   #cachedLoad: { readonly at: Instant; readonly bytes: Uint8Array } | undefined
   #processFor: (object: number) => Capability = () => this.capability
@@ -151,6 +153,12 @@ export class RunServer {
       acceptsCode: this.#options.acceptsCode,
       closed: this.#closed.signal,
     }
+  }
+
+  /** @internal */
+  listWithOwn(other: RunServer): void {
+    this.#alongside.add(other)
+    other.#closed.signal.addEventListener('abort', () => this.#alongside.delete(other))
   }
 
   /** Ends its threads and programs. Their callers get an error. */
@@ -237,10 +245,9 @@ export class RunServer {
       exec,
       review: async (wanted) => ({ differences: [], ...(await this.#options.people?.review(wanted)) }),
       processes: () =>
-        this.#programs
-          .entries()
-          .slice(0, processesListedMax)
-          .map(([number, program]) => this.#listed(number, program)),
+        [this, ...this.#alongside]
+          .flatMap((server) => server.#programs.entries().map(([number, program]) => server.#listed(number, program)))
+          .slice(0, processesListedMax),
     }
   }
 
@@ -339,7 +346,7 @@ export class RunServer {
       threadsMax: this.#options.threadsMax,
       freeMegabytes: Math.floor(this.#options.freeMegabytes()),
       modules: this.#pool.modules,
-      processes: this.#programs.runningCount,
+      processes: [this, ...this.#alongside].reduce((sum, server) => sum + server.#programs.runningCount, 0),
       replaced: this.#pool.replacedCount + this.#sent.count('replacedCount'),
       replacements: this.#pool.replacements,
     }

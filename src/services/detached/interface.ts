@@ -21,7 +21,7 @@ import {
 } from '../../kernel/schemas.ts'
 import { type Client, defineService } from '../../kernel/service.ts'
 import { detachedWork, type ExitStatus, type ProcessUsage } from '../../platform/processes.ts'
-import { PoolHostService, type PoolProgram, supervisorName, type Where } from '../pool/interface.ts'
+import { PoolHostService, type PoolProgram, supervisorCapabilityOf, type Where } from '../pool/interface.ts'
 import type { FailingHost } from './failing-hosts.ts'
 import type { Items } from './items.ts'
 import { launchesOperation, type MpiRole } from './mpi-launches.ts'
@@ -32,6 +32,7 @@ export {
   type Offer,
   personOf,
   type Placement,
+  programMemberName,
   queuePath,
   supervisorName,
   type Where,
@@ -231,8 +232,8 @@ export function supervisorAt(
   member: Member,
   address: Address,
 ): Client<typeof SupervisorService.operations> | undefined {
-  const server = member.servers(supervisorName).find((each) => each.address === address)
-  return server && member.open(SupervisorService, server.capability)
+  const capability = supervisorCapabilityOf(member, address)
+  return capability && member.open(SupervisorService, capability)
 }
 
 /** The id of an attempt, a command or a round. */

@@ -4,11 +4,13 @@
  * `PoolProgram`, `Where` and `Placement` are stored: fields may be added, never renamed.
  */
 import type { Address } from '../../base/identifiers.ts'
+import type { Capability } from '../../kernel/capabilities/capability.ts'
 import type { Member } from '../../kernel/member.ts'
 import { checked, objectOf, text, truth } from '../../kernel/schemas.ts'
 import { type Client, defineService } from '../../kernel/service.ts'
 import { detachedWork } from '../../platform/processes.ts'
 import type { PortableExec } from '../compute/client.ts'
+import { isProgramMemberOf } from '../compute/interface.ts'
 import type { Amounts } from './allocate-hosts.ts'
 
 export const supervisorName = 'cardumen.supervisor'
@@ -88,6 +90,17 @@ export const PoolHostService = defineService('supervisor', {
 
 /** Undefined if that daemon has no supervisor, or is gone. */
 export function poolHostAt(member: Member, address: Address): Client<typeof PoolHostService.operations> | undefined {
-  const server = member.servers(supervisorName).find((each) => each.address === address)
-  return server && member.open(PoolHostService, server.capability)
+  const capability = supervisorCapabilityOf(member, address)
+  return capability && member.open(PoolHostService, capability)
+}
+
+/** The name under which a daemon's member for programs serves. */
+export const programMemberName = 'supervisor-of-programs'
+
+/** A daemon that has lost its lease is stood in for by its member for programs, as long as that has its own. */
+export function supervisorCapabilityOf(member: Member, daemon: Address): Capability | undefined {
+  const own = member.servers(supervisorName).find(({ address }) => address === daemon)
+  if (own !== undefined) return own.capability
+  const standIn = member.members().find((entry) => isProgramMemberOf(entry, daemon))
+  return standIn && member.servers(programMemberName).find(({ address }) => address === standIn.address)?.capability
 }

@@ -9,7 +9,8 @@ import { CardumenError, invalidOption, isCardumenError } from '../../../base/car
 import { checkCount } from '../../../base/option-checks.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
-import { executablePriorities } from '../../../platform/processes.ts'
+import { productTagsOf } from '../../../kernel/member-role.ts'
+import { executablePriorities, supervisorTag } from '../../../platform/processes.ts'
 import type { Project } from '../../../platform/project.ts'
 import { DrainedHosts, readDrainedHosts } from '../../members/drained-hosts.ts'
 import { capabilitySet } from '../../naming/environment.ts'
@@ -118,8 +119,11 @@ export class Executables {
     stdin: ExecOptions['stdin'] = '',
   ): Promise<RemoteProgram> {
     const { id, address } = this.#caller.member
+    const entry = this.#caller.member.members().find((each) => each.address === address)
+    // This member may run the programs of a daemon, which is the supervisor that their runs know.
+    const supervisor = (productTagsOf(entry ?? {})[supervisorTag] ?? address) as Address
     const stopTimeoutMs = Math.min(Math.ceil(wanted.stopTimeoutMs), executableMsMax)
-    const supervision = { supervisor: address, stopTimeoutMs }
+    const supervision = { supervisor, stopTimeoutMs }
     const own = { ...wanted, options: { ...wanted.options, on: id, stdin } }
     return await exec(this.#caller, own, supervision, await drainedHostsOf(this.#caller.member))
   }
