@@ -1,4 +1,4 @@
-/** Scripts that clean up /tmp, beside a mount point outside it. Each test has a /tmp of its own, in a mount namespace. */
+/** Scripts that clean up /tmp, where the files have only a link. Each test has a /tmp of its own, in a mount namespace. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { realpathSync } from 'node:fs'
@@ -41,27 +41,28 @@ function isolated(script: string): string {
 
 describe('a clean-up of /tmp', slowWithFuse, () => {
   it('from a shell deletes no shared file, and stored paths work before and after it', () => {
-    const script = `cardumen shell -c 'echo kept > file; ln -s "$PWD/file" stored'
-      cardumen shell --mount-point /mnt/shared -c "cat stored; $CLEAN; until [ -L $OLD ]; do sleep 0.1; done; cat stored"`
-    assert.equal(isolated(script), 'kept\nkept\n')
+    const script = `cardumen shell -c "echo kept > file; ln -s $OLD/file old; ln -s \\$PWD/file stored
+        cat old; $CLEAN; until [ -L $OLD ]; do sleep 0.1; done; cat old; pwd"
+      cardumen shell --mount-point /mnt/shared -c 'cat old stored'`
+    assert.equal(isolated(script), 'kept\nkept\n/mnt/cardumen-files\nkept\nkept\n')
   })
 
-  it('from a program deletes no shared home, and doctor warns until a mount point is chosen', furtherVariant, () => {
+  it('from a program deletes no shared home, with or without a chosen mount point', furtherVariant, () => {
     const script = `cardumen up --members 1 >&2
-      cardumen doctor | grep -c 'warn  mount point'
-      cardumen shell -c 'echo kept > file; ln -s "$PWD/file" stored'
-      cardumen up --mount-point /mnt/shared --multi-user /mnt/shared/home >&2
       cardumen doctor | grep -c 'mount point' || true
+      cardumen shell -c "echo kept > file; ln -s $OLD/file stored"
+      cardumen exec --in / sh -c "cat stored; $CLEAN"
+      cardumen up --mount-point /mnt/shared --multi-user /mnt/shared/home >&2
       cardumen exec sh -c "cat /mnt/shared/stored; $CLEAN"
       cardumen exec sh -c "cat /mnt/shared/stored; readlink $OLD"
       cardumen up --mount-point default --multi-user default >&2
       cardumen exec --in / sh -c 'pwd -P; cat stored'`
-    assert.equal(isolated(script), '1\n0\nkept\nkept\n/mnt/shared\n/tmp/cardumen-files-0\nkept\n')
+    assert.equal(isolated(script), '0\nkept\nkept\nkept\n/mnt/shared\n/mnt/cardumen-files\nkept\n')
   })
 
-  it("from a program deletes nothing if only its caller's mount point is outside /tmp", furtherVariant, () => {
+  it("from a program deletes nothing if its caller works in a mount of its own", furtherVariant, () => {
     const script = `cardumen up --members 1 >&2
-      cardumen shell -c 'echo kept > file; ln -s "$PWD/file" stored'
+      cardumen shell -c "echo kept > file; ln -s $OLD/file stored"
       cardumen mount /mnt/shared & until [ -e /mnt/shared/file ]; do kill -0 $!; sleep 0.1; done
       cd /mnt/shared
       cardumen exec sh -c 'cat stored; rm -rf /tmp/$UNSET 2>/dev/null; cat stored'`
@@ -69,12 +70,12 @@ describe('a clean-up of /tmp', slowWithFuse, () => {
   })
 })
 
-describe('the default path', slowWithFuse, () => {
-  it('can be mounted while a shell has the files there', furtherVariant, () => {
-    const script = `cardumen shell -c 'echo kept > file; touch /mnt/ready; sleep 120' >&2 &
-    until [ -e /mnt/ready ]; do kill -0 $!; sleep 0.1; done
-    cardumen mount $OLD >&2 & until [ -e $OLD/file ]; do kill -0 $!; sleep 0.1; done
-    cat $OLD/file`
-    assert.equal(isolated(script), 'kept\n')
+describe('the default mount point', slowWithFuse, () => {
+  it('needs no right to create it, and hides nothing beside it', () => {
+    const script = `mount -t tmpfs tmpfs /mnt/home; cd /mnt/home; echo beside > /mnt/shared/file
+      mount -o remount,bind,ro /mnt
+      cardumen shell -c 'pwd; cat /mnt/shared/file'
+      test ! -e /mnt/cardumen-files`
+    assert.equal(isolated(script), '/mnt/cardumen-files\nbeside\n')
   })
 })

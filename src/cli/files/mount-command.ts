@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { usageError } from '../../admin/errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
+import { defaultMountPoint, mountPointOf } from '../../node/local/host-settings.ts'
 import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/local/state-folder.ts'
 import type { Mount, MountView } from '../../node/mount/mount.ts'
 import { pastShells } from '../../os/past-shells.ts'
@@ -81,12 +82,13 @@ export const shellCommand = defineCommand({
     const root = await chosenRoot(options, options.root)
     await rememberHostSettings(options)
     const home = options.myHome ? await (await import('./own-home.ts')).prepareOwnHome(options) : undefined
-    const chosen = await mountPointOfShell(stateFolderOf(options))
-    await using mount = await Mount.private({ ...locationOf(options), ...root, onFailure: note }, chosen)
+    const { checkedMountPoint } = await import('../../node/mount/mount-points.ts')
+    const mountPoint = await checkedMountPoint(mountPointOf(stateFolderOf(options)))
+    await using mount = await Mount.private({ ...locationOf(options), ...root, onFailure: note }, mountPoint)
     void mount.ended.then((wasAsked) => {
       if (!wasAsked) note('The mount has ended. Leave this shell, and start another.')
     })
-    const view = await viewOfShell(mount, stateFolderOf(options), chosen)
+    const view = await viewOfShell(mount, stateFolderOf(options))
     using commands = commandsFolder()
     const shellArgs = options.run === undefined ? [] : ['-c', options.run]
     // A command that sees this variable would return to the folder where npm was called.
@@ -116,33 +118,19 @@ export const shellCommand = defineCommand({
   },
 })
 
-/** Undefined for the default. @throws CardumenError `option-invalid`. */
-async function mountPointOfShell(stateFolder: string): Promise<string | undefined> {
-  const { checkedMountPoint, chosenMountPoint } = await import('../../node/mount/mount-points.ts')
-  const chosen = chosenMountPoint(stateFolder)
-  return chosen && (await checkedMountPoint(chosen))
-}
-
-/** Beside a chosen path, the default one still leads to the files, since stored files may contain it. */
-async function viewOfShell(mount: Mount, stateFolder: string, chosen: string | undefined): Promise<MountView> {
-  const { linkOwnPaths, ownDefaultPaths } = await import('../../node/mount/default-path.ts')
-  if (chosen !== undefined) {
-    const { viewOf } = await import('../../node/mount/view-paths.ts')
-    const wanted = { mountPoint: chosen, otherMountPoints: linkOwnPaths(chosen) }
-    return await viewOf(mount, wanted, { stateFolder, chosen, warn: (text) => note(visible(text)) })
-  }
-  const [usual] = ownDefaultPaths()
-  if (mount.folder !== usual) {
-    note(`${usual} is not a folder of yours, so stored paths that begin with it do not lead to the files.`)
-    note((await import('../../node/mount/mount-points.ts')).commonPathHint)
-  }
-  return {}
+/** The default mount point and the user's path in /tmp lead to the files too, since stored files may contain them. */
+async function viewOfShell(mount: Mount, stateFolder: string): Promise<MountView> {
+  const { linkOwnPaths } = await import('../../node/mount/default-path.ts')
+  const { viewOf } = await import('../../node/mount/view-paths.ts')
+  const { folder } = mount
+  const usual = [defaultMountPoint()].filter((each) => !`${each}/`.startsWith(`${folder}/`))
+  const wanted = { mountPoint: folder, otherMountPoints: [...usual, ...linkOwnPaths(folder)] }
+  return await viewOf(mount, wanted, { stateFolder, chosen: folder, warn: (text) => note(visible(text)) })
 }
 
 /** A mount of the whole root at the chosen mount point is where stored paths should lead. */
 async function linkDefaultPaths(mount: Mount, stateFolder: string): Promise<void> {
-  const { chosenMountPoint } = await import('../../node/mount/mount-points.ts')
-  if (mount.folder !== chosenMountPoint(stateFolder)) return
+  if (mount.folder !== mountPointOf(stateFolder)) return
   const { linkOwnPaths } = await import('../../node/mount/default-path.ts')
   for (const path of linkOwnPaths(mount.folder)) mount.keepLink(path, mount.folder)
 }

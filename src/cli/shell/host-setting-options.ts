@@ -7,7 +7,7 @@ import { usageError } from '../../admin/errors.ts'
 import { type Result, warn } from '../../admin/finding.ts'
 import { visible } from '../../base/safe-text.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
-import { homesOf, hostSetting, storeHostSetting } from '../../node/local/host-settings.ts'
+import { defaultMountPoint, homesOf, hostSetting, mountPointOf, storeHostSetting } from '../../node/local/host-settings.ts'
 import { systemFolderOf } from '../../node/local/mount-table.ts'
 import { stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
 import { leaseTtlMsMax } from '../../platform/engine.ts'
@@ -18,7 +18,7 @@ const leaseMsMin = 2_000
 
 export const mountPointOption = option(
   '--mount-point <folder>',
-  'where your shell and your programs see the files, or "default"; remembered',
+  'where your shell and your programs see the files, or "default" for /mnt/cardumen-files; remembered',
   folderSuchAs('/shared'),
 )
 
@@ -51,8 +51,8 @@ export async function mountPointWarning(stateFolder: string): Promise<Result | u
   if (process.platform !== 'linux' || process.env['CARDUMEN_FUSE'] === 'no' || !existsSync('/dev/fuse'))
     return undefined
   const { commonPathHint } = await import('../../node/mount/mount-points.ts')
-  const { isInTmp, ownDefaultPaths } = await import('../../node/mount/default-path.ts')
-  const path = hostSetting(stateFolder, 'mount-point') ?? ownDefaultPaths()[0]
+  const { isInTmp } = await import('../../node/mount/default-path.ts')
+  const path = mountPointOf(stateFolder)
   if (!isInTmp(path)) return undefined
   const detail = `shells and programs have the shared files at ${path}, where a script that cleans up /tmp deletes them`
   return warn(detail, commonPathHint)
@@ -69,11 +69,11 @@ async function rememberFolders(
     mountPoint = given.mountPoint === 'default' ? undefined : await checkedMountPoint(given.mountPoint)
   if (given.multiUser === undefined && mountPoint !== earlier && homesOf(stateFolder)?.sharedPath !== undefined)
     throw usageError(
-      `The homes of this host are below its mount point ${earlier}.`,
+      `The homes of this host are below its mount point ${mountPointOf(stateFolder)}.`,
       'Change both at once: cardumen up --mount-point FOLDER --multi-user FOLDER/home',
     )
   const { multiUser = 'default' } = given
-  const homes = multiUser === 'default' ? undefined : await checkedHomes(multiUser, mountPoint)
+  const homes = multiUser === 'default' ? undefined : await checkedHomes(multiUser, mountPoint ?? defaultMountPoint())
   storeHostSetting(stateFolder, 'mount-point', mountPoint)
   if (given.multiUser !== undefined) storeHostSetting(stateFolder, 'multi-user', homes)
   if (homes === undefined) return
@@ -81,12 +81,12 @@ async function rememberFolders(
   note(visible(`Each person's programs get the home ${homes}/PERSON, ${place}.`))
 }
 
-async function checkedHomes(given: string, mountPoint: string | undefined): Promise<string> {
+async function checkedHomes(given: string, mountPoint: string): Promise<string> {
   const folder = realPathOf(resolve(given))
   try {
     if (process.platform === 'win32') throw new Error('Windows hosts do not support --multi-user.')
     if (folder === mountPoint) throw new Error('It is the mount point itself.')
-    if (mountPoint !== undefined && folder.startsWith(`${mountPoint}/`)) {
+    if (folder.startsWith(`${mountPoint}/`)) {
       if (process.env['CARDUMEN_FUSE'] === 'no') throw new Error('Shared homes need FUSE, and CARDUMEN_FUSE is "no".')
       await (await import('../../node/mount/mount.ts')).privateNamespaces()
       return folder

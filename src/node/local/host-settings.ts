@@ -1,6 +1,7 @@
 /** What `--mount-point`, `--multi-user` and `--lease` have stored in a state folder. Each has a file of its name. */
 import { existsSync, rmSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
+import { attempt } from '../../base/thrown.ts'
 import { LastGood } from '../../os/last-good.ts'
 import { systemPathOf } from '../../platform/processes.ts'
 import { readPrivateFile, writePrivateFile } from './private-file.ts'
@@ -8,6 +9,18 @@ import { readPrivateFile, writePrivateFile } from './private-file.ts'
 export const hostSettings = ['mount-point', 'multi-user', 'lease'] as const
 /** `pool-homes` is the `--multi-user` that was last seen on a running host. */
 type HostSetting = (typeof hostSettings)[number] | 'pool-homes'
+
+/**
+ * Where shells and programs see the files, unless `--mount-point` names another folder. It is the same for all accounts,
+ * and outside /tmp, which scripts clean up. If an account cannot create it, it exists only in the namespace of each mount.
+ */
+export function defaultMountPoint(): string {
+  return `${attempt(() => existsSync('/mnt')) === false ? '/var' : '/mnt'}/cardumen-files`
+}
+
+export function mountPointOf(stateFolder: string): string {
+  return hostSetting(stateFolder, 'mount-point') ?? defaultMountPoint()
+}
 
 const lastGood = new LastGood<string>()
 
@@ -38,7 +51,7 @@ export function storeHostSetting(stateFolder: string, name: HostSetting, value: 
 export function homesOf(stateFolder: string): Homes | undefined {
   const folder = hostSetting(stateFolder, 'multi-user')
   if (folder === undefined) return undefined
-  return { folder, sharedPath: systemPathOf(folder, { mountPoint: hostSetting(stateFolder, 'mount-point') }) }
+  return { folder, sharedPath: systemPathOf(folder, { mountPoint: mountPointOf(stateFolder) }) }
 }
 
 /** Whether a path of the system is `~/.NAME` in a shared home, or lies below that. */

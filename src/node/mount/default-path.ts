@@ -1,32 +1,17 @@
 /**
- * The path in /tmp at which a user has the files by default, and which stored files may therefore contain.
+ * Each user's path in /tmp, which stored files, venvs and queued programs may contain.
  *
  * A script that cleans up /tmp deletes the files of a mount that lies there, but it does not follow a symbolic link. So
- * beside a chosen mount point the path is a link, and otherwise a folder.
- *
- * One user may have both kinds at once, for two systems. Linux lets a folder be removed while another namespace has a
- * mount on it, and detaches that mount. So a mount keeps a file in its folder, which makes the removal fail.
+ * the path is a link to the mount point.
  */
-import { randomUUID } from 'node:crypto'
-import {
-  closeSync,
-  constants,
-  existsSync,
-  lstatSync,
-  openSync,
-  readdirSync,
-  readlinkSync,
-  rmdirSync,
-  symlinkSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readlinkSync, rmdirSync, symlinkSync, unlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { attempt } from '../../base/thrown.ts'
 import { mountedFolders, systemFolderOf } from '../local/mount-table.ts'
 
+/** A mount that was killed may have left such a file in the folder. */
 const holdName = /^\.held-by-(\d+)-/
 
 export function defaultMountPointOf(userId: number | undefined): string {
@@ -60,7 +45,7 @@ export function putLink(path: string, target: string): void {
   attempt(() => symlinkSync(target, path))
 }
 
-/** Links this user's default paths to a chosen mount point, and returns those that stored files may contain. */
+/** Links this user's default paths to the mount point, and returns those that stored files may contain. */
 export function linkOwnPaths(chosen: string): string[] {
   const [usual, second] = ownDefaultPaths()
   const paths = isOwn(second) ? [usual, second] : [usual]
@@ -72,28 +57,7 @@ export function removeOwnLink(path: string): void {
   if (targetOf(path) !== undefined && isOwn(path)) attempt(() => unlinkSync(path))
 }
 
-/**
- * Keeps `putLink` from replacing the folder, and returns the function that ends that. Returns undefined if the path is no
- * longer a folder.
- */
-export function holdFolder(folder: string): (() => void) | undefined {
-  if (systemFolderOf(folder, { isReal: true }) !== undefined) return () => undefined
-  const name = `.held-by-${process.pid}-${randomUUID()}`
-  let descriptor: number | undefined
-  try {
-    descriptor = openSync(folder, constants.O_DIRECTORY | constants.O_NOFOLLOW)
-    writeFileSync(`/proc/self/fd/${descriptor}/${name}`, '')
-    dropEndedHolds(folder)
-  } catch (error) {
-    // A mount also works on a folder that this user cannot write.
-    if (['ENOENT', 'ENOTDIR', 'ELOOP'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
-  } finally {
-    if (descriptor !== undefined) closeSync(descriptor)
-  }
-  return () => attempt(() => unlinkSync(join(folder, name)))
-}
-
-/** The views of programs do not hold their folder, so the tables of all processes are read too. */
+/** Linux lets a folder be removed while another namespace has a mount on it, and detaches that mount. */
 function isInUse(folder: string): boolean {
   dropEndedHolds(folder)
   if (attempt(() => readdirSync(folder))?.length !== 0) return true

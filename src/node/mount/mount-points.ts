@@ -12,7 +12,7 @@ import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { systemFolderOf } from '../local/mount-table.ts'
-import { hostSetting } from '../local/host-settings.ts'
+import { defaultMountPoint } from '../local/host-settings.ts'
 import { defaultMountPointOf } from './default-path.ts'
 
 const writableByAll = 0o002
@@ -20,13 +20,10 @@ const sticky = 0o1000
 export const commonPathHint =
   'Have root create an empty folder on each machine, as with "sudo mkdir /shared", and choose it with "cardumen shell --mount-point /shared -c true".'
 
-/** The path that `--mount-point` has stored. */
-export function chosenMountPoint(stateFolder: string): string | undefined {
-  return hostSetting(stateFolder, 'mount-point')
-}
-
 /** Resolves to the real path of an empty folder that no other user can replace. @throws CardumenError `option-invalid`. */
 export async function checkedMountPoint(given: string): Promise<string> {
+  // The mount creates this one itself.
+  if (given === defaultMountPoint()) return given
   try {
     await mkdir(given, { recursive: true, mode: 0o755 })
     const path = await realpath(given)

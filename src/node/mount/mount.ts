@@ -6,7 +6,7 @@
  * descriptor 3. The server ends when its standard input does.
  */
 import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process'
-import { closeSync, lstatSync, mkdirSync, openSync, readdirSync, realpathSync, statfsSync, symlinkSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, readdirSync, realpathSync, statfsSync, symlinkSync } from 'node:fs'
 import { endianness } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import process from 'node:process'
@@ -15,9 +15,10 @@ import { fileURLToPath } from 'node:url'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
+import { defaultMountPoint } from '../local/host-settings.ts'
 import { mountType, systemFolderOf } from '../local/mount-table.ts'
 import { engineAddressOf, stateFolderOf, type SystemLocation, variablesFor } from '../local/state-folder.ts'
-import { holdFolder, isHold, ownDefaultPaths, putLink, removeOwnLink } from './default-path.ts'
+import { isHold, putLink } from './default-path.ts'
 import { programDelays } from './program-delays.ts'
 import type { UnstoredDetails } from '../../services/mount/interface.ts'
 import { ownNodeForLauncher } from '../../os/own-node.ts'
@@ -30,7 +31,6 @@ export const outageCode = 75
 const toolMsMax = 10_000
 const startMsMax = 60_000
 const linkCheckMs = 2_000
-const holdAttemptsMax = 8
 const davHint = 'Without FUSE, "cardumen dav" serves the same files over WebDAV.'
 const userNamespace = ['--user', '--map-current-user', '--keep-caps']
 const mountNamespace = ['--mount', '--propagation', 'slave']
@@ -50,6 +50,24 @@ device = int.from_bytes(ours.recvmsg(1, socket.CMSG_LEN(4))[1][0][2], sys.byteor
 os.dup2(device, 3)
 os.close(device)
 os.execv(sys.argv[3], sys.argv[3:])`
+/**
+ * Takes a folder and a command line, and makes sure that the folder exists in this namespace.
+ *
+ * If this user cannot create it, a tmpfs with the same entries covers the folder above, which stays reachable as the
+ * current folder. Programs have no right to write into the tmpfs, where their files would be lost.
+ */
+const folderScript = `parent=\${1%/*}
+if ! (umask 022 && mkdir -p "$1") && cd "$parent" && mount -n -t tmpfs -o mode=555 tmpfs "$parent" && mkdir -m 755 "$1"; then
+  for entry in * .[!.]* ..?*; do
+    twin=$parent/$entry
+    if [ "$twin" = "$1" ]; then continue
+    elif [ -L "./$entry" ]; then cp -P "./$entry" "$twin"
+    elif [ -d "./$entry" ]; then mkdir "$twin" && mount -cn --rbind "./$entry" "$twin"
+    elif [ -e "./$entry" ]; then touch "$twin" && mount -cn --bind "./$entry" "$twin"
+    fi || exit ${cannotMountCode}
+  done
+fi 2>/dev/null
+cd / && shift && exec "$@"`
 const startScript = 'cd "$2/$3" || exit 126; shift 3; exec "$@"'
 /**
  * Takes a folder of the mount, the local path that should show it, the working folder below that, and a command line.
@@ -161,17 +179,13 @@ export class Mount implements AsyncDisposable {
 
   /**
    * Mounts in a namespace, for any number of commands; see `commandLine`. It needs no root, and leaves nothing behind.
-   * @param mountPoint - a result of `checkedMountPoint`. Default: `privateFolder`.
+   * @param mountPoint - a result of `checkedMountPoint`.
    * @throws CardumenError `operation-unsupported` with what is missing.
    */
-  static async private(options: MountOptions, mountPoint?: string): Promise<Mount> {
+  static async private(options: MountOptions, mountPoint = defaultMountPoint()): Promise<Mount> {
     const namespaces = await privateNamespaces()
-    const launcher = ['unshare', ...namespaces, 'sh', '-c', mountScript, 'sh']
     const env = { ...options.env, ...(await options.login?.()) }
-    const { folder, release } = mountPoint === undefined ? heldPrivateFolder() : { folder: mountPoint }
-    const mount = new Mount(folder, namespaces, launcher, { ...options, env })
-    void mount.ended.then(release)
-    return await mount.#started()
+    return await new Mount(mountPoint, namespaces, privateLauncher(namespaces, mountPoint), { ...options, env }).#started()
   }
 
   private constructor(
@@ -347,6 +361,13 @@ export async function privateNamespaces(): Promise<string[]> {
   return namespaces
 }
 
+/** The default mount point is there beside a chosen one too, since stored files may contain it. */
+function privateLauncher(namespaces: readonly string[], mountPoint: string): string[] {
+  const usual = defaultMountPoint()
+  const creation = usual.startsWith(`${mountPoint}/`) ? [] : ['sh', '-c', folderScript, 'sh', usual]
+  return ['unshare', ...namespaces, ...creation, 'sh', '-c', mountScript, 'sh']
+}
+
 /** Detaches the folder, even if programs still use it. */
 export async function unmount(folder: string): Promise<void> {
   const failure = await failureOf('umount', '-icl', folder).catch(messageOf)
@@ -402,44 +423,6 @@ async function emptyFolder(given: string): Promise<string> {
   throw new CardumenError('option-invalid', `${given} is not empty, and a mount would hide its files.`, {
     hint: 'Name an empty folder, or a new one.',
   })
-}
-
-/**
- * The default mount point of private mounts. It is the same each time, since builds record paths. It may still be this
- * user's link to a mount point that was chosen earlier, or for another system.
- */
-export function privateFolder(): string {
-  const uid = process.getuid?.()
-  for (const each of ownDefaultPaths()) {
-    if (systemFolderOf(each, { isReal: true }) !== undefined) return each
-    try {
-      mkdirSync(each, { mode: 0o700 })
-    } catch (error) {
-      if (isShortage(error)) throw error
-    }
-    const found = attempt(() => lstatSync(each))
-    if (found?.isDirectory() === true && (found.uid === uid || found.uid === 0)) return each
-    if (found?.isSymbolicLink() === true && found.uid === uid) return each
-  }
-  throw withoutPrivateFolder()
-}
-
-/** Another process may make the folder a link until it is held. */
-function heldPrivateFolder(): { readonly folder: string; readonly release: () => void } {
-  for (let attempts = 0; attempts < holdAttemptsMax; attempts++) {
-    const folder = privateFolder()
-    const release = holdFolder(folder)
-    if (release !== undefined) return { folder, release }
-    removeOwnLink(folder)
-  }
-  throw withoutPrivateFolder()
-}
-
-function withoutPrivateFolder(): CannotMount {
-  return new CannotMount(
-    `A private mount needs ${ownDefaultPaths()[0]} to be a folder of this user.`,
-    'Remove it, or make /tmp writable.',
-  )
 }
 
 /** Resolves to undefined if the tool succeeds. Rejects if it gave no answer, because it was killed or could not start now. */

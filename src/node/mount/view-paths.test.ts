@@ -5,7 +5,7 @@ import { lchownSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:
 import process from 'node:process'
 import { afterEach, describe, it } from 'node:test'
 import { onlyIf } from '../../../test/support/effort.ts'
-import { defaultMountPointOf, holdFolder, putLink, targetOf } from './default-path.ts'
+import { defaultMountPointOf, putLink, targetOf } from './default-path.ts'
 import { viewOf } from './view-paths.ts'
 
 const chosen = '/cardumen-shared'
@@ -40,14 +40,6 @@ describe('a default path beside a mount point', onlyIf(process.getuid?.() === 0,
     rmSync(old)
     mkdirSync(old)
     writeFileSync(`${old}/.held-by-99999999-x`, '')
-    assert.deepEqual(await shown(), linked)
-  })
-
-  it('stays a folder while a mount holds it', async () => {
-    mkdirSync(old)
-    const release = holdFolder(old)
-    assert.deepEqual(await shown(), covered)
-    release?.()
     assert.deepEqual(await shown(), linked)
   })
 

@@ -27,10 +27,9 @@ export async function findInMount(
 
 /** Where this process sees the root, or would in `cardumen shell`. The current folder's mount comes first. */
 async function mountPointsOf(ownFolder: string, ownRoot: Capability | undefined): Promise<string[]> {
-  const [{ linkOwnPaths }, { chosenMountPoint }, { privateFolder }] = await Promise.all([
+  const [{ linkOwnPaths }, { defaultMountPoint, mountPointOf }] = await Promise.all([
     import('../mount/default-path.ts'),
-    import('../mount/mount-points.ts'),
-    import('../mount/mount.ts'),
+    import('../local/host-settings.ts'),
   ])
   const ownMountAt = async (local: string): Promise<string | undefined> => {
     const found = systemFolderOf(local, { isReal: true })
@@ -39,10 +38,10 @@ async function mountPointsOf(ownFolder: string, ownRoot: Capability | undefined)
   }
   const [current, ...mounted] = await Promise.all([currentFolder() ?? '/', ...mountedFolders()].map(ownMountAt))
   // Confined code may use neither of these.
-  const chosen = attempt(() => chosenMountPoint(ownFolder))
-  const defaultPaths = (): string[] => (chosen === undefined ? [privateFolder()] : linkOwnPaths(chosen))
-  const ofShell = process.platform === 'linux' ? (attempt(defaultPaths) ?? []) : []
-  return [...new Set([current, chosen, ...ofShell, ...mounted])].filter((each) => each !== undefined)
+  const own = attempt(() => mountPointOf(ownFolder))
+  const stored = own === undefined ? [] : [defaultMountPoint(), ...(attempt(() => linkOwnPaths(own)) ?? [])]
+  const ofShell = process.platform === 'linux' ? [own, ...stored] : [own].filter((each) => each !== defaultMountPoint())
+  return [...new Set([current, ...ofShell, ...mounted])].filter((each) => each !== undefined)
 }
 
 /**

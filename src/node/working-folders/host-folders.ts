@@ -31,7 +31,7 @@ import type { Files } from '../../services/files/interface.ts'
 import { capabilitiesVariable, parseCapabilities } from '../../services/naming/environment.ts'
 import { type HostPaths, ownImportsArgument, programArguments } from '../bundles/confinement.ts'
 import { confinedVariable } from '../local/bundle-variables.ts'
-import { chosenMountPoint } from '../mount/mount-points.ts'
+import { mountPointOf } from '../local/host-settings.ts'
 import type { Mount, MountOptions, MountView } from '../mount/mount.ts'
 import { viewOf } from '../mount/view-paths.ts'
 import { isOutage } from '../../services/mount/client.ts'
@@ -117,7 +117,7 @@ export class HostFolders implements WorkingFolders {
     const { sharedHome } = spec
     const wanted = spec.systemFolder ?? { path: sharedHome ?? '/', callerMs: Date.now() }
     const { stateFolder } = this.#host
-    const common = chosenMountPoint(stateFolder)
+    const common = mountPointOf(stateFolder)
     const folder = normalised(wanted, common)
     const chosen = mountsOf(folder).find((each) => each.mountPoint === common && each.mountedPath === '/')?.mountPoint
     const warn: Warn = (text) => events.onOutput('stderr', Buffer.from(`cardumen: ${safeText(text)}\n`))
@@ -277,7 +277,7 @@ export class HostFolders implements WorkingFolders {
  */
 function normalised(
   { path, copyFolder, program, mountedPath = '/', ...rest }: SystemFolder,
-  common: string | undefined,
+  common: string,
 ): SystemFolder {
   const all = [rest.mountPoint, ...(rest.otherMountPoints ?? []), common].flatMap((each) =>
     each ? resolve('/', each) : [],

@@ -14,7 +14,7 @@ import { needsPostgres, TestPostgres } from '../../support/postgres.ts'
 
 const main = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url))
 const userIds = { ana: 62_101, ben: 62_102, eva: 62_103 }
-const anasPath = `/tmp/cardumen-files-${userIds.ana}`
+const anasPath = '/mnt/cardumen-files'
 const withPython = needing(existsSync('/usr/bin/python3') ? undefined : 'python3 is missing')
 
 describe(
