@@ -13,6 +13,7 @@ import { type SystemFolder, systemFolderOf } from '../node/local/mount-table.ts'
 import { currentFolder } from '../os/working-folder.ts'
 import { reachesOf } from './shell/destroying.ts'
 import { refuseEmptyOptions } from './shell/empty-options.ts'
+import { useRememberedPerson } from './shell/host-setting-options.ts'
 import { audited } from './shell/audited.ts'
 import { codeIfDeclined } from './shell/question.ts'
 import { cardumenVersion } from '../base/version.ts'
@@ -209,6 +210,7 @@ const programDefinition: CommandDefinition = {
 const standardOptions = [
   option('--home <folder>', 'state folder (default: CARDUMEN_HOME, else .cardumen in the project or its workspace)'),
   option('--system <name>', 'name of the system in the state folder (default: CARDUMEN_SYSTEM, else main)'),
+  option('--everyone', 'reach the homes of all people, and not only your own'),
   option('--no-color', 'print no colours; NO_COLOR does the same'),
 ]
 
@@ -265,6 +267,7 @@ const withoutSystem: ReadonlySet<string> = new Set(
 async function chooseSystem(options: StandardOptions): Promise<void> {
   const mayBeOther = !isSystemNamed(options) && !withoutSystem.has(options.command)
   await useRememberedSystem(options, noteWarning)
+  useRememberedPerson(options)
   if (mayBeOther) await refuseOtherThanOfProject(locationOf(options))
 }
 
@@ -305,6 +308,7 @@ function overviewOf(program: Command, help: Help): string {
   )
   const options = help
     .visibleOptions(program)
+    .filter(({ long }) => long !== '--everyone')
     .map(({ flags, description }) => [flags, description.replace(/ \(default.*/, '')] as const)
   return [
     `${help.styleTitle('Usage:')} ${help.commandUsage(program)}`,

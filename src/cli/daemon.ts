@@ -115,9 +115,12 @@ class Daemon {
   async liveOnHost(): Promise<void> {
     const { name } = this.#options
     const { forgetLending, leaveWhenDrained, untilUndrained } = await import('../node/daemons/draining.ts')
+    const { publishHomes } = await import('../node/joining/persons-root.ts')
     const onJoined = async (system: System): Promise<boolean> => {
+      const { member } = system.internals
+      publishHomes(member.engine, this.#folder).catch(reportAs(member, 'store where the homes are'))
       if (this.#options.lent !== true)
-        forgetLending(system).catch(reportAs(system.internals.member, 'remove the row of a lent workstation'))
+        forgetLending(system).catch(reportAs(member, 'remove the row of a lent workstation'))
       await leaveWhenDrained(system, () => {
         this.#isDrained = true
         setDaemonState(this.#folder, name, 'drained')

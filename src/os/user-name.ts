@@ -24,3 +24,10 @@ export function userName(): string {
     return String(process.getuid?.() ?? 'unknown')
   }
 }
+
+/** Different people get different names, and none leads out of the folder of homes. */
+export function folderNameOf(person: string): string {
+  return person.replaceAll(/^\.|[^\p{L}\p{N}_.@-]/gu, (character) =>
+    Buffer.from(character).toString('hex').replaceAll(/../g, '%$&'),
+  )
+}

@@ -169,7 +169,8 @@ export class System implements AsyncDisposable {
   static async start(member: Member, environment: SystemEnvironment, signal?: Signal): Promise<System> {
     let system: System | undefined
     try {
-      const given = environment.capabilities ?? { [rootName]: await readRoot(member) }
+      const chosen = (await environment.chooseCapabilities?.(member)) ?? environment.capabilities
+      const given = chosen ?? { [rootName]: await readRoot(member) }
       const current = environment.followsRoot === true ? await readRootIfRevoked(member) : undefined
       const joined = new System(member, environment, withCurrentRoot(capabilitySet(given), current))
       system = joined

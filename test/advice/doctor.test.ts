@@ -205,7 +205,7 @@ describe('a hint of doctor in a pool of several people', needsLab(), () => {
 
   it("gives a host the pool's homes, and offers that only to the pool's account", async () => {
     const earlier = await daemons()
-    await lab.as('pool').run('cardumen up --multi-user default')
+    await lab.as('pool').run('cardumen up --multi-user off')
     for (const role of ['person', 'mounted'] as const)
       assert.match((await look('homes', role)).next ?? '', /^Ask those who run the hosts' daemons [^"]+$/)
     await lab.as('pool').run(commandIn(await look('homes', 'pool')))

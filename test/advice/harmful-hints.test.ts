@@ -4,8 +4,6 @@ import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Problem, ProblemKind } from '../../src/admin/problems/system-problem.ts'
-import { hostSetting } from '../../src/node/local/host-settings.ts'
-import { stateFolderOf } from '../../src/node/local/state-folder.ts'
 import { userName } from '../../src/os/user-name.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { eventually } from '../support/eventually.ts'
@@ -13,7 +11,6 @@ import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 
 describe('in a pool with --multi-user', needsPostgres, () => {
   const stack = new AsyncDisposableStack()
-  const warning = /--multi-user, but this account does not.* your real home /
   let pool: Sandbox
   let ben: Sandbox
 
@@ -43,11 +40,7 @@ describe('in a pool with --multi-user', needsPostgres, () => {
     ben = stack.use(new Sandbox())
     for (const account of [pool, ben]) stack.defer(async () => void (await account.run(['down', '--timeout', '0'])))
     await run(pool, `cardumen join ${engine} --name a --members 1 --multi-user ${pool.folder}/people`)
-    // On a busy machine, the host may answer too late for one join.
-    await eventually(async () => {
-      await run(ben, `cardumen join ${engine} --name ben --no-start`)
-      assert.ok(hostSetting(stateFolderOf({ home: ben.home, engine }), 'pool-homes'))
-    })
+    await run(ben, `cardumen join ${engine} --name ben --no-start`)
   })
   after(() => stack.disposeAsync())
 
@@ -71,11 +64,16 @@ describe('in a pool with --multi-user', needsPostgres, () => {
     assert.deepEqual((await awaited(pool, 'member-dead')).commands, ['cardumen up --members 1'])
   })
 
-  it("the pool's account restarts its host without a warning, and a person's script with one", async () => {
-    assert.doesNotMatch((await run(pool, 'cardumen up --members 1')).stderr, /real home/)
+  it("the pool's account restarts its host, and a person's own host lends no real home", async () => {
+    await run(pool, 'cardumen up --members 1')
     assert.equal(await problemOf(ben, 'member-dead'), undefined)
-    const { stdout, stderr } = await run(ben, 'cardumen up --members 1')
-    assert.match(stderr, warning)
-    assert.match(stdout, /1 member started/)
+    await run(ben, 'cardumen up --members 1')
+    const { stdout } = await run(ben, 'cardumen exec --on ben printenv HOME', 'ana')
+    assert.match(stdout, /\/(cardumen-files\/home|local-homes)\/ana\n$/)
+  })
+
+  it('an account remembers whose it is', async () => {
+    await run(ben, 'cardumen up --members 1 --person ana')
+    assert.match((await run(ben, 'cardumen exec --on ben printenv HOME', '')).stdout, /\/ana\n$/)
   })
 })

@@ -43,7 +43,7 @@ describe('colleagues on one host', () => {
     assert.equal(await outputFor('ana', 'echo $CARDUMEN_PERSON $HOME'), `ana ${process.env['HOME']}`)
     assert.equal(await checkHomes(system), undefined)
     const { stdout } = await sandbox.run(['doctor', '--json'], { env: { CARDUMEN_PERSON: 'ana' } })
-    assert.match(stdout, /share this pool without --multi-user/)
+    assert.match(stdout, /share this pool without homes/)
   })
 
   it('each person has a home, and each program a scratch folder that ends with it', async () => {
@@ -54,6 +54,22 @@ describe('colleagues on one host', () => {
     const scratch = await outputFor('ana', 'touch $TMPDIR/file; echo $TMPDIR')
     await until(() => !existsSync(scratch), 'the scratch folder is gone')
     assert.equal((await checkHomes(system))?.result, 'ok')
+  })
+
+  it("a person's commands leave a colleague's home and its history alone", slow, async () => {
+    useHomes('shared/people')
+    const as = (person: string, line: string) => sandbox.run(line.split(' '), { env: { CARDUMEN_PERSON: person } })
+    for (const path of ['ana/thesis', 'ana/draft', 'ben/notes', 'cleo/all'])
+      await system.files.put(`/people/${path}`, path, { parents: true })
+    for (const path of ['ana/draft', 'cleo']) await system.files.remove(`/people/${path}`, { recursive: true })
+    assert.doesNotMatch((await as('ben', 'undelete --list /')).stdout, /ana|cleo/)
+    for (const line of ['collect --set-grace 1s', 'collect --set-history 1MB --folder /', 'cat /people/ana/thesis'])
+      assert.match((await as('ben', line)).stderr, /--everyone/, line)
+    for (const line of ['rm -r /people/', 'undelete /people/cleo']) assert.notEqual((await as('ben', line)).code, 0)
+    assert.equal((await as('ben', 'undelete --purge /')).code, 0)
+    assert.equal((await as('ben', 'cat --everyone /people/ana/thesis')).stdout, 'ana/thesis')
+    for (const path of ['ana/draft', 'cleo']) await system.files.undelete(`/people/${path}`)
+    await assert.rejects(system.files.undelete('/people/ben'))
   })
 
   it('each program and item has an id of its own, which a repeated attempt keeps', slow, async () => {
@@ -158,9 +174,9 @@ it("what a program submits is its person's, and its daemon and mount have the ho
   const next = `${cardumen} exec -d -E --name second --cores 2 sh -c 'echo $OMP_NUM_THREADS > ~/threads'`
   const env = { CARDUMEN_PERSON: 'ana' }
   await sandbox.run(['exec', '-d', '--name', 'first', '--cores', '1', 'sh', '-c', next], { env })
-  for (const name of ['first', 'second']) assert.equal((await sandbox.run(['wait', name])).code, 0)
-  assert.match(JSON.stringify(await sandbox.json(['ps', 'second', '--all'])), /"submitter":"ana@/)
-  assert.equal((await sandbox.run(['cat', '/home/ana/threads'])).stdout, '2\n')
+  for (const name of ['first', 'second']) assert.equal((await sandbox.run(['wait', name], { env })).code, 0)
+  assert.match(JSON.stringify(await sandbox.json(['ps', 'ana:second', '--all'])), /"submitter":"ana@/)
+  assert.equal((await sandbox.run(['cat', '/home/ana/threads'], { env })).stdout, '2\n')
   using state = new DatabaseSync(`${sandbox.home}/main/state.db`, { readOnly: true })
   const leases = state.prepare('SELECT ttl_ms FROM leases').all()
   assert.deepEqual(new Set(leases.map((row) => row['ttl_ms'])), new Set([60_000]))

@@ -60,7 +60,7 @@ describe('a clean-up of /tmp', slowWithFuse, () => {
     assert.equal(isolated(script), '0\nkept\nkept\nkept\n/mnt/shared\n/mnt/cardumen-files\nkept\n')
   })
 
-  it("from a program deletes nothing if its caller works in a mount of its own", furtherVariant, () => {
+  it('from a program deletes nothing if its caller works in a mount of its own', furtherVariant, () => {
     const script = `cardumen up --members 1 >&2
       cardumen shell -c "echo kept > file; ln -s $OLD/file stored"
       cardumen mount /mnt/shared & until [ -e /mnt/shared/file ]; do kill -0 $!; sleep 0.1; done

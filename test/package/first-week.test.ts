@@ -24,13 +24,11 @@ const blockOf = (start: string): string =>
   guide.split(/```(?:sh)?\n/).find((text) => text.startsWith(start)) ?? assert.fail(start)
 const tutorial = readFileSync(`${root}/docs/tutorials/three-machines.md`, 'utf8')
 
-/** The line with which this prompt joins in the tutorial. The lab has another database, and cannot write to `/`. */
+/** The line with which this prompt joins in the tutorial, with another database. This lab also chooses its folders. */
 function joinLineOf(prompt: string): string {
   const line = tutorial.split('\n').find((each) => each.startsWith(`${prompt}$ cardumen join`)) ?? assert.fail(prompt)
-  return line
-    .slice(line.indexOf('cardumen'))
-    .replace(/postgres:\S+/, databaseUrl)
-    .replaceAll('/shared', '/srv/shared')
+  const homes = prompt.includes('@') ? '' : ' --multi-user /srv/shared/home'
+  return `${line.slice(line.indexOf('cardumen')).replace(/postgres:\S+/, databaseUrl)} --mount-point /srv/shared${homes}`
 }
 
 /** Makes the study in the current folder. */
@@ -80,11 +78,11 @@ describe("a lab's first week", needs(), () => {
     await Promise.all(machines.map((machine) => lab.login('cardumen', machine).run(`${joinLineOf(machine)} ${size}`)))
     await Promise.all([ana.run(joinLineOf('ana@a')), ben.run(joinLineOf('ben@b')), cleo.run(joinLineOf('ana@a'))])
     const guest = lab.login('ben', 'a')
-    assert.match(
-      await guest.run(`cardumen join ${databaseUrl} --name guest --members 1 --cores 0 2>&1`),
-      /--multi-user/,
+    await guest.run(`cardumen join ${databaseUrl} --name guest --members 1 --cores 0`)
+    assert.equal(
+      await ana.run(`cardumen exec --on guest --folder / sh -c 'whoami; hostname; echo ~'`),
+      'ben\na\n/mnt/cardumen-files/home/ana\n',
     )
-    assert.equal(await ana.run(`cardumen exec --on guest --folder / sh -c 'whoami; hostname'`), 'ben\na\n')
     await guest.run('cardumen host leave')
     await ana.run(`cardumen mkdir /study; mkdir alone; cd alone; ${preparation}`)
     await shared(ana, preparation)

@@ -1,6 +1,7 @@
 /** Changes to mounted files that did not become the next version. */
 import { isJournalOf, overdueIn } from '../../node/mount/spool-folder.ts'
 import { shellWord } from '../../os/command-word.ts'
+import { fileNamesIn, rowNameOf } from '../../services/files/inspect.ts'
 import { spoolRootOf } from '../../services/mount/client.ts'
 import type { System } from '../../services/system.ts'
 import { type Problem, problem } from './system-problem.ts'
@@ -27,13 +28,15 @@ export function spoolProblems(stateFolder: string, system?: System): Problem[] {
 
 export async function conflictProblems(system: System): Promise<Problem[]> {
   const { remainingConflicts } = await import('../../services/files/client.ts')
-  return (await remainingConflicts(system.internals.member, system.files.withoutHashing())).map(
-    ({ original, path, atMs, why }) =>
-      problem('files-conflict', {
-        subject: original,
-        sinceMs: atMs,
-        why: why === undefined ? `The version that came second is ${path}.` : `${why} The changes are in ${path}.`,
-        commands: [`cardumen cat ${shellWord(path)}`, `cardumen rm ${shellWord(path)}`],
-      }),
+  const { isInOtherHome } = await import('../../services/naming/directory/client.ts')
+  const all = await remainingConflicts(system.internals.member, system.files.withoutHashing())
+  const named = all.filter(({ path }) => !isInOtherHome(system.directory.capability, fileNamesIn(path).map(rowNameOf)))
+  return named.map(({ original, path, atMs, why }) =>
+    problem('files-conflict', {
+      subject: original,
+      sinceMs: atMs,
+      why: why === undefined ? `The version that came second is ${path}.` : `${why} The changes are in ${path}.`,
+      commands: [`cardumen cat ${shellWord(path)}`, `cardumen rm ${shellWord(path)}`],
+    }),
   )
 }

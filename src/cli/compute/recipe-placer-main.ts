@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
+import { personName } from '../../os/user-name.ts'
 import type { SignalName } from '../../platform/processes.ts'
 import type { System } from '../../services/system.ts'
 import type { Recipe, RecipeEnd } from './recipe-shell.ts'
@@ -64,7 +65,7 @@ async function join(): Promise<System> {
   const { joinAsCommand } = await import('../../node/join.ts')
   const { locationAt } = await import('../../node/local/state-folder.ts')
   await (await import('../../node/local/remembered-system.ts')).useRememberedSystem(locationAt(stateFolder))
-  const joined = joinAsCommand('sh', { ...locationAt(stateFolder), create: false })
+  const joined = joinAsCommand('sh', { ...locationAt(stateFolder), create: false, viewer: { person: personName() } })
   const stopListening = (): void => void server.close()
   joined.then((system) => system.ended).then(stopListening, stopListening)
   return await joined

@@ -2,7 +2,7 @@
 import { homedir } from 'node:os'
 import { posix } from 'node:path'
 import { headOf } from '../../node/detached/file-head.ts'
-import { personName } from '../../os/user-name.ts'
+import { folderNameOf, personName } from '../../os/user-name.ts'
 import type { HostReview } from '../../platform/processes.ts'
 import type { ExecOptions } from '../../services/compute/client.ts'
 import type { System } from '../../services/system.ts'
@@ -22,7 +22,6 @@ export async function scriptReader(
   })
   const worksInHome = origin.places?.isHome
   if (homes === undefined) return (path) => headOf(system, path.replace(/^~(?=\/)/, homedir), options)
-  const { folderNameOf } = await import('../../node/working-folders/start-for-person.ts')
   const home = posix.join(homes, folderNameOf(personName()))
   const mountPoint = sharedPath === undefined ? undefined : posix.resolve(homes, posix.relative(sharedPath, '/'))
   const readOnHost = async (path: string): Promise<string> =>

@@ -18,6 +18,7 @@ import {
 import { markedPath, unmarkedName } from '../../services/files/inspect.ts'
 import type { DeletedFile } from '../../services/files/interface.ts'
 import type { System } from '../../services/system.ts'
+import { checkBoundSparesColleagues, checkGraceSparesColleagues } from '../shell/colleagues-history.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { timeText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -63,6 +64,7 @@ export async function runCollection(options: CollectCommandOptions): Promise<voi
     })
   await using system = await joinExisting(options)
   if (setHistory !== undefined && folder !== undefined) {
+    if (setHistory !== Infinity) await checkBoundSparesColleagues(system, folder)
     await system.files.setHistory(folder, setHistory)
     const text = `The history of ${oneLine(folder)} ${setHistory === 'default' ? 'has the default bound' : `is ${limitText(setHistory)}`}.`
     return print(json ? JSON.stringify({ path: folder, historyBytesMax: setHistory }) : text)
@@ -73,6 +75,7 @@ export async function runCollection(options: CollectCommandOptions): Promise<voi
     return print(json ? JSON.stringify({ capacityBytes: options.setCapacity }) : text)
   }
   if (setGrace !== undefined) {
+    await checkGraceSparesColleagues(system, setGrace)
     await setGraceMs(system.internals.member.engine, setGrace)
     return print(json ? JSON.stringify({ graceMs: setGrace }) : `The time of grace is ${time(setGrace)}.`)
   }

@@ -60,9 +60,7 @@ export const shellCommand = defineCommand({
   inputs: [
     argument('[path]', 'the folder of the system to start in (default: /, or that of --my-home)'),
     option('-c, --run <line>', 'run this command line, and end'),
-    option('--my-home', 'start in your shared home of --multi-user, and make it ~ as in your programs').conflicts(
-      'root',
-    ),
+    option('--my-home', 'start in your home in the shared files, and make it ~ as in your programs').conflicts('root'),
     rootOption,
     mountPointOption,
   ],
@@ -79,8 +77,8 @@ export const shellCommand = defineCommand({
       throw usageError('The shell reads its commands from stdin, so give the root as env:NAME, or add -c.')
     await announceSystem(options)
     const { Mount } = await import('../../node/mount/mount.ts')
-    const root = await chosenRoot(options, options.root)
     await rememberHostSettings(options)
+    const root = await chosenRoot(options, options.root)
     const home = options.myHome ? await (await import('./own-home.ts')).prepareOwnHome(options) : undefined
     const { checkedMountPoint } = await import('../../node/mount/mount-points.ts')
     const mountPoint = await checkedMountPoint(mountPointOf(stateFolderOf(options)))

@@ -2,11 +2,14 @@
 import { usageError } from '../../admin/errors.ts'
 import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
+import { homesOf } from '../../node/local/host-settings.ts'
+import { isHostFolder, stateFolderOf } from '../../node/local/state-folder.ts'
 import type { MountOptions } from '../../node/mount/mount.ts'
 import { rootDigestOf } from '../../node/working-folders/find-in-mount.ts'
+import { homeViewOf } from '../../services/naming/directory/client.ts'
 import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
 import type { StandardOptions } from '../shell/command.ts'
-import { joinExisting } from '../shell/joined.ts'
+import { joinAs, joinExisting } from '../shell/joined.ts'
 import { capabilitiesOf, firstOf, isSecret } from '../shell/target.ts'
 
 const rightsHint = 'A root needs the right "read" and a column: cardumen cap restrict PATH --rights read,other'
@@ -18,7 +21,7 @@ const hints: Partial<Record<ErrorCode, string>> = {
 
 /** `env` gives the root to any process that joins. */
 export async function chosenRoot(options: StandardOptions, given: string | undefined): Promise<MountOptions> {
-  if (given === undefined) return {}
+  if (given === undefined) return await personsRoot(options)
   // The error leaves out the argument, which may be a capability whose beginning is missing.
   if (!isSecret(given) && !given.startsWith('/'))
     throw usageError('The root must be a path that begins with "/", or a capability as cap:…, env:NAME or -.')
@@ -33,4 +36,13 @@ export async function chosenRoot(options: StandardOptions, given: string | undef
     const message = `The root is not a folder that can be read. ${error.message}`
     throw restated(error, { message, hint: hints[error.code] ?? error.hint })
   }
+}
+
+/** In a system with homes, that is this person's root, or with `--everyone` the whole one. */
+async function personsRoot(options: StandardOptions): Promise<MountOptions> {
+  const stateFolder = stateFolderOf(options)
+  if (!isHostFolder(stateFolder) && homesOf(stateFolder)?.sharedPath === undefined) return {}
+  await using system = await joinAs(options)
+  if (options.everyone !== true && homeViewOf(system.directory.capability).length === 0) return {}
+  return { env: { [capabilitiesVariable]: capabilitiesText(system.environment) } }
 }

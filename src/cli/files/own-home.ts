@@ -1,4 +1,4 @@
-/** `cardumen shell --my-home`: the home that a person's programs have on the hosts with `--multi-user`. */
+/** `cardumen shell --my-home`: the home that a person's programs have on the hosts of a pool. */
 import { join } from 'node:path'
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'

@@ -19,7 +19,6 @@ import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting, openExisting } from '../shell/joined.ts'
 import { adviseOnAddress, engineCaOption, passwordOption } from './host-options.ts'
 import { type Column, tableOf } from '../shell/table.ts'
-import { warnOfRealHome } from '../shell/real-home.ts'
 import { note, print, printUnredacted, styled } from '../shell/terminal.ts'
 import { duration } from '../../admin/units.ts'
 import { rememberCapacity } from '../shell/amounts.ts'
@@ -206,7 +205,6 @@ const serveHost = defineCommand({
     const settings = await (await import('../shell/member-settings.ts')).memberSettingsOf(options)
     await rememberHostSettings(options)
     await rememberCapacity(options)
-    warnOfRealHome(stateFolderOf(options))
     await (await import('./host-service.ts')).serveHost({ ...options, ...settings })
   },
 })

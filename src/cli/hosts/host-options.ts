@@ -10,10 +10,9 @@ import { parsePortRange } from '../../node/hosts/listen-on-host.ts'
 import { locationAt, type SystemLocation } from '../../node/local/state-folder.ts'
 import { rememberCapacity } from '../shell/amounts.ts'
 import { option, type OptionsOf } from '../shell/command.ts'
-import { checkHomes, ownSharedHome } from '../shell/host-reviews.ts'
+import { checkHomes, reviewsOf } from '../shell/host-reviews.ts'
 import { hostSettingOptions, mountPointWarning, rememberHostSettings } from '../shell/host-setting-options.ts'
 import { joinAs } from '../shell/joined.ts'
-import { learnPoolHomes } from '../shell/real-home.ts'
 import { daemonOptions, startDaemons, tellDaemons } from '../shell/start-daemons.ts'
 import { note, print, styledError } from '../shell/terminal.ts'
 
@@ -94,10 +93,9 @@ export async function startMembers(
 async function adviseOnHomes(options: HostOptions & SystemLocation): Promise<void> {
   try {
     await using system = await joinAs(options)
-    if (options.start === false) await learnPoolHomes(system)
     const found = await checkHomes(system)
     if (found?.result === 'warn') note(styledError('yellow', visible(`Homes: ${found.detail}. ${found.next}`)))
-    else if (options.start === false && (await ownSharedHome(system)) !== undefined)
+    else if (options.start === false && (await reviewsOf(system, {})).some(({ sharedPath }) => sharedPath))
       note('To work in your shared home: cardumen shell --my-home')
   } catch (error) {
     // The host has joined all the same, and `doctor` repeats the check.

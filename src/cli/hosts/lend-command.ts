@@ -7,7 +7,6 @@ import { Interruption } from '../shell/interruption.ts'
 import { rememberCapacity } from '../shell/amounts.ts'
 import { hostSettingOptions, rememberHostSettings } from '../shell/host-setting-options.ts'
 import { daemonOptions } from '../shell/start-daemons.ts'
-import { warnOfRealHome } from '../shell/real-home.ts'
 import { print } from '../shell/terminal.ts'
 
 export const lendCommand = defineCommand({
@@ -35,7 +34,6 @@ export const lendCommand = defineCommand({
     await rememberCapacity(options)
     const { rememberStartsMembers } = await import('../shell/earlier-start.ts')
     rememberStartsMembers(stateFolderOf(options), false)
-    warnOfRealHome(stateFolderOf(options))
     using interruption = new Interruption()
     await lend({
       ...{ ...locationOf(options), ...settings, afterMs, signal: interruption.signal },

@@ -88,7 +88,8 @@ const capRevokeCommand = defineCommand({
       throw usageError('Choose what to revoke. Give one of: a capability, --branch, --all.')
     if (options.all === true && options.text !== true && isSecret(target))
       throw usageError('You would lose access to the object. Add --text to print the new capability, and keep it.')
-    await using system = await joinExisting(options)
+    // A capability of the root may be derived from any person's, or from the whole one.
+    await using system = await joinExisting(target === '/' ? { ...options, everyone: true } : options)
     if (options.all === true) await revokeAll(system, target, options.text === true)
     else {
       const capabilities = await capabilitiesOf(system, target)

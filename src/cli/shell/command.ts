@@ -37,6 +37,7 @@ export type CommandDefinition = CommandHelp &
 export interface StandardOptions {
   readonly home?: string
   readonly system?: string
+  readonly everyone?: boolean
   readonly json?: boolean
   /** The name of the running command. */
   readonly command: string

@@ -4,9 +4,10 @@ import { ok, type Result, warn } from '../../admin/finding.ts'
 import { someOf } from '../../admin/units.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { shellWord } from '../../os/command-word.ts'
-import { personName } from '../../os/user-name.ts'
+import { folderNameOf, personName } from '../../os/user-name.ts'
 import { detachedWork, type HostReview, type Inheritance } from '../../platform/processes.ts'
 import { Run, runName } from '../../services/compute/interface.ts'
+import { fileNameOf } from '../../services/files/inspect.ts'
 import type { System } from '../../services/system.ts'
 import { isDaemon } from '../../kernel/member-role.ts'
 
@@ -38,11 +39,12 @@ export async function reviewsOf(
   return (await Promise.all(reviews)).flat().sort((left, right) => left.host.localeCompare(right.host))
 }
 
-/** The path of this person's home in the system, if the hosts that have shared homes agree on it. */
+/** The path of this person's home in the system. Under another root than theirs, the hosts must agree on it. */
 export async function ownSharedHome(system: System): Promise<string | undefined> {
+  const [home] = (await import('../../services/naming/directory/client.ts')).homeViewOf(system.directory.capability)
+  if (home !== undefined) return posix.join('/', ...home.map(fileNameOf))
   const [homes, other] = new Set((await reviewsOf(system, {})).flatMap(({ sharedPath }) => sharedPath ?? []))
   if (homes === undefined || other !== undefined) return undefined
-  const { folderNameOf } = await import('../../node/working-folders/start-for-person.ts')
   return posix.join(homes, folderNameOf(personName()))
 }
 
@@ -55,16 +57,15 @@ export async function checkHomes(system: System): Promise<Result | undefined> {
   if (lacking.length === reviews.length) {
     const people = await peopleOf(system)
     if (people.length < 2) return undefined
-    const detail = `${someOf(people)} share this pool without --multi-user, so every program gets the home of its host's user`
+    const detail = `${someOf(people)} share this pool without homes, so every program gets the home of its host's user`
     return warn(detail, next)
   }
-  if (lacking.length > 0)
-    return warn(`--multi-user is not set on ${someOf(lacking)}, where programs get the home of the host's user`, next)
+  if (lacking.length > 0) return warn(`on ${someOf(lacking)}, programs get the home of the host's user`, next)
   const places = new Set(reviews.map(({ sharedPath }) => sharedPath))
   if (places.size === 1)
     return ok(`each person has one ${places.has(undefined) ? 'on each host' : 'in the shared files'}`)
   const each = reviews.map(({ host, homes, sharedPath }) => `${host} has ${homes} (${sharedPath ? 'shared' : 'local'})`)
-  return warn(`the hosts differ in --multi-user: ${someOf(each)}`, next)
+  return warn(`the hosts keep the homes in different places: ${someOf(each)}`, next)
 }
 
 /** Only the account that runs a host's daemons gets the command: it would make a host of anyone else's account. */

@@ -1,4 +1,4 @@
-/** `--mount-point`, `--multi-user` and `--lease`: the settings that a machine remembers, and their checks. */
+/** `--mount-point`, `--multi-user`, `--person` and `--lease`: the settings that a machine remembers, and their checks. */
 import { accessSync, constants, existsSync, mkdirSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import process from 'node:process'
@@ -7,10 +7,18 @@ import { usageError } from '../../admin/errors.ts'
 import { type Result, warn } from '../../admin/finding.ts'
 import { visible } from '../../base/safe-text.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
-import { defaultMountPoint, homesOf, hostSetting, mountPointOf, storeHostSetting } from '../../node/local/host-settings.ts'
+import {
+  defaultMountPoint,
+  homesOf,
+  hostSetting,
+  mountPointOf,
+  storeHostSetting,
+} from '../../node/local/host-settings.ts'
 import { systemFolderOf } from '../../node/local/mount-table.ts'
 import { stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
+import { personVariable, userName } from '../../os/user-name.ts'
 import { leaseTtlMsMax } from '../../platform/engine.ts'
+import { personCharactersMax } from '../../platform/processes.ts'
 import { milliseconds, option, type OptionsOf, type StandardOptions } from './command.ts'
 import { note } from './terminal.ts'
 
@@ -26,8 +34,13 @@ export const hostSettingOptions = [
   mountPointOption,
   option(
     '--multi-user <folder>',
-    'give each person a home in this folder, shared if it is below the mount point, or "default"; remembered',
-    folderSuchAs('/shared/home'),
+    'keep the homes of people in this folder, shared if it is below the mount point; "off" gives every program the home of this account; remembered (default: /home in the shared files of a pool)',
+    (text) => (text === 'off' ? text : folderSuchAs('/shared/home')(text)),
+  ),
+  option(
+    '--person <name>',
+    'whose home and programs your commands have, or "default" for the name of this account; remembered',
+    checkedPerson,
   ),
   option(
     '--lease <time>',
@@ -40,10 +53,28 @@ export const hostSettingOptions = [
 export async function rememberHostSettings(
   options: StandardOptions &
     SystemLocation &
-    Pick<OptionsOf<typeof hostSettingOptions>, 'mountPoint' | 'multiUser' | 'lease'>,
+    Pick<OptionsOf<typeof hostSettingOptions>, 'mountPoint' | 'multiUser' | 'person' | 'lease'>,
 ): Promise<void> {
   if ((options.mountPoint ?? options.multiUser) !== undefined) await rememberFolders(stateFolderOf(options), options)
+  if (options.person !== undefined) rememberPerson(stateFolderOf(options), options.person)
   if (options.lease !== undefined) await rememberLease(stateFolderOf(options), options.lease)
+}
+
+/** Acts as if the stored name had been exported, and so passes it on to shells. */
+export function useRememberedPerson(options: SystemLocation): void {
+  // Whatever needs the state folder reports its errors.
+  const person = attempt(() => hostSetting(stateFolderOf(options), 'person'))
+  if (person !== undefined) process.env[personVariable] ||= person
+}
+
+function rememberPerson(stateFolder: string, name: string): void {
+  storeHostSetting(stateFolder, 'person', name === 'default' ? undefined : name)
+  process.env[personVariable] = name === 'default' ? userName() : name
+}
+
+function checkedPerson(text: string): string {
+  if (/^\P{C}+$/u.test(text) && text.length <= personCharactersMax) return text
+  throw new InvalidArgumentError('Give a name, such as that of your account on another machine.')
 }
 
 /** Undefined if this host's mounts lie outside /tmp, or it has none. */
@@ -73,9 +104,13 @@ async function rememberFolders(
       'Change both at once: cardumen up --mount-point FOLDER --multi-user FOLDER/home',
     )
   const { multiUser = 'default' } = given
-  const homes = multiUser === 'default' ? undefined : await checkedHomes(multiUser, mountPoint ?? defaultMountPoint())
+  const homes =
+    multiUser === 'default' || multiUser === 'off'
+      ? undefined
+      : await checkedHomes(multiUser, mountPoint ?? defaultMountPoint())
   storeHostSetting(stateFolder, 'mount-point', mountPoint)
-  if (given.multiUser !== undefined) storeHostSetting(stateFolder, 'multi-user', homes)
+  if (given.multiUser !== undefined)
+    storeHostSetting(stateFolder, 'multi-user', multiUser === 'off' ? multiUser : homes)
   if (homes === undefined) return
   const place = homesOf(stateFolder)?.sharedPath === undefined ? "on this host's disk" : 'in the shared files'
   note(visible(`Each person's programs get the home ${homes}/PERSON, ${place}.`))

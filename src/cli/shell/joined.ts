@@ -18,6 +18,8 @@ import {
   locationOf,
   stateFolderOf,
 } from '../../node/local/state-folder.ts'
+import type { RoleOptions } from '../../node/joining/join-options.ts'
+import { personName } from '../../os/user-name.ts'
 import type { Engine } from '../../platform/engine.ts'
 import type { System } from '../../services/system.ts'
 import type { StandardOptions } from './command.ts'
@@ -25,6 +27,9 @@ import { note } from './terminal.ts'
 
 /** The commands that keep running, and offer something to call or to read. */
 const servingCommands: ReadonlySet<unknown> = new Set(['dav', 'export', 'gateway', 'http'])
+
+/** The commands that imply `--everyone`. */
+const commandsForEveryone: ReadonlySet<string> = new Set(['backup', 'restore', 'migrate', 'rekey'])
 
 /** @throws CardumenError `system-absent`, `state-unwritable`, and the errors of `join`. */
 export async function joinExisting(options: StandardOptions, signal?: AbortSignal): Promise<System> {
@@ -111,9 +116,10 @@ export async function joinAs(options: StandardOptions): Promise<System> {
   )
 }
 
-/** Only the console joins again, because it stays open while a laptop sleeps. */
-function memberOptionsOf({ command }: StandardOptions): { readonly rejoin?: true } {
-  return command === 'console' ? { rejoin: true } : {}
+function memberOptionsOf({ command, everyone }: StandardOptions): Pick<RoleOptions, 'rejoin' | 'viewer'> {
+  const viewer = everyone === true || commandsForEveryone.has(command) ? 'everyone' : { person: personName() }
+  // Only the console joins again, because it stays open while a laptop sleeps.
+  return command === 'console' ? { viewer, rejoin: true } : { viewer }
 }
 
 export function unknownMember(name: string | undefined): CardumenError {

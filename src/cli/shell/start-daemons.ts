@@ -10,7 +10,6 @@ import { locationOf, stateFolderOf, type SystemLocation } from '../../node/local
 import { capacityOptions } from './amounts.ts'
 import { option, type OptionsOf, repeated, wholeNumber } from './command.ts'
 import { ProgressBar } from './progress-bar.ts'
-import { guardRealHome } from './real-home.ts'
 import { note, print, styled, styledError } from './terminal.ts'
 import { counted } from '../../admin/units.ts'
 
@@ -47,10 +46,11 @@ export const daemonOptions = [
 
 /** With `isAllOrNothing`, a failure also ends the daemons that this call has started. */
 export async function startDaemons(
-  options: DaemonOptions & SystemLocation & { readonly multiUser?: string },
+  options: DaemonOptions & SystemLocation,
   { isAllOrNothing = false } = {},
 ): Promise<readonly DaemonInfo[]> {
   const { membersDefault, observedUp } = await import('../../node/daemons/up.ts')
+  const { publishHomes } = await import('../../node/joining/persons-root.ts')
   const members = options.members ?? membersDefault()
   const settings = await (await import('./member-settings.ts')).memberSettingsOf(options)
   using bar = new ProgressBar('starting', members)
@@ -62,7 +62,7 @@ export async function startDaemons(
   const daemons = await observedUp(
     { ...given, ...(disk && { disk }), ...settings, members, onProgress },
     {
-      beforeStart: (system) => guardRealHome(system, () => bar.clear()),
+      beforeStart: (system) => publishHomes(system.internals.member.engine, system.stateFolder),
       onSpawn: (child) => void started.push(child),
       onNeighbours: (found) => void neighbours.push(...found),
     },

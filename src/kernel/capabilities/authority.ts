@@ -168,6 +168,7 @@ function narrow(left: MutableGrant, caveat: Caveat): void {
       left.holder = bothHolders(left.holder, caveat.publicKey)
       return
     case 'ticket':
+    case 'home':
       return
     case 'operations':
       left.operations = left.operations?.filter((name) => caveat.names.includes(name)) ?? caveat.names

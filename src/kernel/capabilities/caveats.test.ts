@@ -19,13 +19,14 @@ const caveat: fc.Arbitrary<Caveat> = fc.oneof(
     publicKey: fc.uint8Array({ minLength: 32, maxLength: 32 }),
   }),
   plain({ kind: fc.constant('operations' as const), names }),
+  plain({ kind: fc.constant('home' as const), names: names.map((sorted) => sorted.toReversed()) }),
   plain({ kind: fc.constant('ticket' as const), bytes: fc.uint8Array({ minLength: 1, maxLength: 255 }) }),
 )
 /** Bytes that are nearly a caveat. */
 const nearly = fc.oneof(
   fc.uint8Array({ maxLength: 60 }),
   fc
-    .tuple(fc.nat(5), fc.uint8Array({ maxLength: 40 }))
+    .tuple(fc.nat(6), fc.uint8Array({ maxLength: 40 }))
     .map(([kind, rest]) => Uint8Array.of(kind, rest.length, ...rest)),
   fc.tuple(caveat, fc.nat(60), fc.nat(255)).map(([of, at, value]) => {
     const bytes = encodeCaveat(of) ?? new Uint8Array(1)
@@ -58,7 +59,7 @@ describe('a caveat', () => {
   })
 
   it('of an unknown kind is invalid', () => {
-    for (const kind of [0, 6, 255]) assert.equal(decodeCaveat(Uint8Array.of(kind, 4, 0, 0, 0, 0)), undefined)
+    for (const kind of [0, 7, 255]) assert.equal(decodeCaveat(Uint8Array.of(kind, 4, 0, 0, 0, 0)), undefined)
   })
 
   it('never ends behind the end of what holds it', async () => {

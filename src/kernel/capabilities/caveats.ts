@@ -6,6 +6,7 @@
  *     holder      Ed25519 public key, 32 bytes     only for the member that proved this key when its link was made
  *     operations  names, each with a length byte   only these
  *     ticket      up to 255 bytes                  only the object of another system that this names (`gateway/gateway-tickets.ts`)
+ *     home        names, each with a length byte   the folder of homes shows only the home at this path (`directory/home-view.ts`)
  *
  * Each is `| kind u8 | length u8 | payload |`. Each value has exactly one encoding, so that a chain cannot be written
  * in two ways. An unknown kind makes the whole capability invalid, because ignoring a restriction would grant too much.
@@ -16,7 +17,7 @@ export const holderBytes = 32
 export const payloadBytesMax = 255
 /** The largest 48-bit number: the year 10889. */
 export const expiryMsMax = 2 ** 48 - 1
-const kinds = { rights: 1, expiry: 2, holder: 3, operations: 4, ticket: 5 } as const
+const kinds = { rights: 1, expiry: 2, holder: 3, operations: 4, ticket: 5, home: 6 } as const
 
 /** One restriction that was added to a capability. */
 export type Caveat =
@@ -27,8 +28,10 @@ export type Caveat =
   | { readonly kind: 'operations'; readonly names: readonly string[] }
   /** Only a gateway reads it. */
   | { readonly kind: 'ticket'; readonly bytes: Uint8Array }
+  /** A path of at least one name. Only a directory reads it. */
+  | { readonly kind: 'home'; readonly names: readonly string[] }
 
-/** Returns undefined if the caveat is too long, which only a list of operations can be. */
+/** Returns undefined if the caveat is too long, which only a list of names can be. */
 export function encodeCaveat(caveat: Caveat): Uint8Array | undefined {
   const payload = payloadOf(caveat)
   if (payload.length > payloadBytesMax) return undefined
@@ -60,7 +63,12 @@ export function decodeCaveat(bytes: Uint8Array): Caveat | undefined {
       return payload.length === holderBytes ? { kind: 'holder', publicKey: payload.slice() } : undefined
     case kinds.operations: {
       const names = decodeNames(payload)
-      return names && { kind: 'operations', names }
+      const isSorted = names?.every((name, at) => at === 0 || name > (names[at - 1] as string))
+      return names && isSorted ? { kind: 'operations', names } : undefined
+    }
+    case kinds.home: {
+      const names = decodeNames(payload)
+      return names && { kind: 'home', names }
     }
     case kinds.ticket:
       return payload.length === 0 ? undefined : { kind: 'ticket', bytes: payload.slice() }
@@ -88,6 +96,7 @@ function payloadOf(caveat: Caveat): Uint8Array {
     case 'holder':
       return caveat.publicKey
     case 'operations':
+    case 'home':
       return encodeNames(caveat.names)
   }
 }
@@ -106,8 +115,7 @@ function decodeNames(payload: Uint8Array): readonly string[] | undefined {
   for (let at = 0; at < payload.length;) {
     const end = at + 1 + (payload[at] ?? 0)
     const name = end > payload.length ? undefined : fromUtf8(payload.subarray(at + 1, end))
-    const last = names.at(-1)
-    if (name === undefined || name === '' || (last !== undefined && name <= last)) return undefined
+    if (name === undefined || name === '') return undefined
     names.push(name)
     at = end
   }

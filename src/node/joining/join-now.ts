@@ -24,6 +24,7 @@ import type { JoinOptions, RoleOptions } from './join-options.ts'
 import { hostEnvironment, hostVariables, processesOf } from './host-environment.ts'
 import { type JoinSettings, joinSettingsOf } from './join-settings.ts'
 import { joinMember, platformOf } from './member-platform.ts'
+import { capabilitiesFor } from './persons-root.ts'
 import { borrowOrOpen, openEngine } from './open-engine.ts'
 
 /** Late enough not to delay the first calls. */
@@ -95,6 +96,9 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
       Wiring,
       workers: workerThreadsOf(owner),
       capabilities: settings.capabilities,
+      ...(options.capabilities === undefined && {
+        chooseCapabilities: (joined) => capabilitiesFor(joined, folder, options.viewer, settings.capabilities),
+      }),
       followsRoot,
       copy,
       release: settings.release,

@@ -61,5 +61,8 @@ export interface JoinOptions extends SystemLocation {
   readonly logger?: Logger | undefined
 }
 
+/** Whose view of the homes a process wants. Without one, it keeps the root that it was given, or takes the whole one. */
+export type Viewer = { readonly person: string } | 'everyone'
+
 /** Only the product's own processes give a role. */
-export type RoleOptions = JoinOptions & Pick<MemberOptions, 'role' | 'command'>
+export type RoleOptions = JoinOptions & Pick<MemberOptions, 'role' | 'command'> & { readonly viewer?: Viewer }

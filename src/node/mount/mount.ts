@@ -185,7 +185,10 @@ export class Mount implements AsyncDisposable {
   static async private(options: MountOptions, mountPoint = defaultMountPoint()): Promise<Mount> {
     const namespaces = await privateNamespaces()
     const env = { ...options.env, ...(await options.login?.()) }
-    return await new Mount(mountPoint, namespaces, privateLauncher(namespaces, mountPoint), { ...options, env }).#started()
+    return await new Mount(mountPoint, namespaces, privateLauncher(namespaces, mountPoint), {
+      ...options,
+      env,
+    }).#started()
   }
 
   private constructor(
@@ -359,6 +362,22 @@ export async function privateNamespaces(): Promise<string[]> {
       'Check the sysctls user.max_user_namespaces and kernel.apparmor_restrict_unprivileged_userns, or use "cardumen mount".',
     )
   return namespaces
+}
+
+let isAbleToMount: boolean | undefined
+
+/** Tries it once, with a mount that has no server. @throws CardumenError `process-failed` if the try has no result. */
+export async function canMountPrivately(): Promise<boolean> {
+  if (isAbleToMount !== undefined) return isAbleToMount
+  try {
+    const folder = defaultMountPoint()
+    const [file = '', ...args] = privateLauncher(await privateNamespaces(), folder)
+    isAbleToMount = (await failureOf(file, ...args, 'probe', folder, 'true')) === undefined
+  } catch (error) {
+    if (!(error instanceof CannotMount)) throw error
+    isAbleToMount = false
+  }
+  return isAbleToMount
 }
 
 /** The default mount point is there beside a chosen one too, since stored files may contain it. */

@@ -1,11 +1,12 @@
 /**
  * Decides how a shell or a program gets each of the paths at which its person has the files.
  *
- * If it has a mount point outside /tmp, or a chosen one, that is the only kind of path at which the files are mounted. The
- * others lead there through symbolic links, at which `rm -r` and `find` stop.
+ * The user's path in /tmp leads to the mount point through symbolic links, at which `rm -r` and `find` stop. So does every
+ * other path in /tmp, once a mount point outside it has been chosen.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { mountsOf, type SystemFolder } from '../../platform/processes.ts'
+import { defaultMountPoint } from '../local/host-settings.ts'
 import { systemFolderOf } from '../local/mount-table.ts'
 import { isDefaultPath, isInTmp, isOwn, ownDefaultPaths, removeOwnLink, targetOf } from './default-path.ts'
 import { claimMountPoint, commonPathHint } from './mount-points.ts'
@@ -30,11 +31,15 @@ export async function viewOf(mount: LinkingMount, wanted: WantedPaths, options: 
   const mounts = mountsOf(wanted)
   const { mountPoint: working = '', mountedPath = '/' } = wanted
   const target = chosen ?? (mountedPath === '/' && !isInTmp(working) ? working : undefined)
+  // Someone who has chosen only a path in /tmp gets a mount there.
+  const isChoice = (path: string | undefined): boolean =>
+    path !== undefined && path !== defaultMountPoint() && !isInTmp(path)
+  const avoidsTmp = target !== undefined && !isInTmp(target) && (isChoice(target) || isChoice(working))
   const needsLink = (path: string): boolean =>
     target !== undefined &&
     path !== target &&
     (path !== working || mountedPath === '/') &&
-    (isDefaultPath(path) || (isInTmp(path) && !isInTmp(target)))
+    (isDefaultPath(path) || (isInTmp(path) && avoidsTmp))
   const mounted: string[] = []
   const foldersOfLinks = new Set(needsLink(mount.folder) ? [mount.folder] : [])
   for (const { mountPoint: path } of mounts) {

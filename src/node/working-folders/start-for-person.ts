@@ -1,6 +1,6 @@
 /**
  * Starts a program as its person's. Every host tells it that person, its id and its submitter's folder, and passes on what it
- * would inherit from its submitter. A host with `--multi-user` also gives it the person's home and a scratch folder.
+ * would inherit from its submitter. A host with homes also gives it the person's home and a scratch folder.
  *
  * All programs still run as the host's account, so this prevents accidents and protects nothing.
  */
@@ -12,7 +12,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { cachesByVariable } from '../../os/host-variables.ts'
 import { statedUmask, umaskVariable } from '../../os/inherited-state.ts'
-import { accountHome, accountHomeVariable, personVariable } from '../../os/user-name.ts'
+import { accountHome, accountHomeVariable, folderNameOf, personVariable } from '../../os/user-name.ts'
 import {
   type ChildProcess,
   type HostReview,
@@ -25,12 +25,12 @@ import {
 } from '../../platform/processes.ts'
 import { copyVariable } from '../../services/compute/keeper/interface.ts'
 import { capabilitiesVariable, parseCapabilities } from '../../services/naming/environment.ts'
-import { isConfined } from '../local/bundle-variables.ts'
-import { type Homes, homesOf } from '../local/host-settings.ts'
+import type { Homes } from '../local/host-settings.ts'
 import { differencesOf, launcherOf, localeVariablesOf } from '../programs/inheritance.ts'
 import { isConfinedModule } from '../programs/child-processes.ts'
 import { programIdOf } from '../programs/program-id.ts'
 import { startOwning } from '../programs/start-owning.ts'
+import { homesFor, usualHomes } from './program-homes.ts'
 import { scratchFolder } from './scratch-folder.ts'
 
 const foldersInHome = {
@@ -68,7 +68,8 @@ export async function startForPerson(
   })
   const launcher = launcherOf({ ...submitter, umask: umask ?? submitter.umask })
   const locale = await localeVariablesOf(submitter)
-  const homes = isConfined() ? undefined : homesOf(stateFolder)
+  const { root } = parseCapabilities(spec.env[capabilitiesVariable] ?? '')
+  const homes = await homesFor(stateFolder, submitter.person, root)
   const { fileInHome, args } = spec
   const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
   if (homes === undefined) {
@@ -105,7 +106,7 @@ export async function startForPerson(
 }
 
 export async function reviewOf(stateFolder: string, wanted: Inheritance): Promise<HostReview> {
-  const homes = homesOf(stateFolder)
+  const homes = await usualHomes(stateFolder)
   return { homes: homes?.folder, sharedPath: homes?.sharedPath, differences: await differencesOf(wanted) }
 }
 
@@ -146,11 +147,4 @@ async function prepared<Result>(create: () => Result | Promise<Result>): Promise
     const message = `The program's home or scratch folder cannot be created: ${messageOf(cause)}`
     throw new CardumenError('process-failed', message, { cause })
   }
-}
-
-/** Different people get different names, and none leads out of the folder of homes. */
-export function folderNameOf(person: string): string {
-  return person.replaceAll(/^\.|[^\p{L}\p{N}_.@-]/gu, (character) =>
-    Buffer.from(character).toString('hex').replaceAll(/../g, '%$&'),
-  )
 }

@@ -53,7 +53,7 @@ describe('a host as one service', needsPostgres, () => {
     before(async () => {
       engine = postgres.newSystem()
       host = machine('a')
-      await host.done('join', engine, '--name', 'a')
+      await host.done('join', engine, '--name', 'a', '--multi-user', 'off')
       // The test has another role, so that its own connections are not counted.
       await postgres.sql(
         `create role tester login password '${decodeURIComponent(new URL(engine).password)}' in role app`,

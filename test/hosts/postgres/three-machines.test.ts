@@ -48,7 +48,7 @@ describe('joining with a URL', needsPostgres, () => {
     assert.deepEqual(spanish.match(/```[^]*?```/g), page.match(/```[^]*?```/g))
     const url = postgres.newSystem()
     for (const [, person, machine = '', line = '', printed] of steps) {
-      const local = line.replaceAll('/shared', `${sandbox.folder}/shared`).replace(/postgres:\S+/, `'${url}'`)
+      const local = line.replace(/postgres:\S+/, `'${url}'`)
       const { code, stdout, stderr } = await sandbox.shell(
         local,
         on(person ?? machine, '.', { CARDUMEN_PERSON: person }),

@@ -3,7 +3,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkNumber } from '../../../base/option-checks.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { runAsDuty } from '../../../store/duty.ts'
-import type { Directory } from '../../naming/directory/client.ts'
+import { type Directory, homeViewOf } from '../../naming/directory/client.ts'
 import { objectIn } from '../../naming/file-objects.ts'
 import type { PurgeReport } from '../interface.ts'
 import { fileNamesIn, otherFormsOf, rowNameOf, storedPathOf } from '../file-names.ts'
@@ -139,7 +139,7 @@ export class History {
     const { capability } = await this.#open(names)
     if (!(await subtree.isFolder(capability)))
       throw new CardumenError('not-a-directory', `${path} is not a folder of this system.`)
-    if (await subtree.isOwned(capability)) return { number: objectIn(capability), names }
+    if (await subtree.isOwned(capability)) return { number: objectIn(capability), names, view: homeViewOf(capability) }
     throw new CardumenError(
       'access-refused',
       `To manage the history of ${path}, you need its column "owner" and the rights "read" and "modify".`,

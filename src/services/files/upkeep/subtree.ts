@@ -17,6 +17,9 @@ import {
   decodeRemovedRow,
   decodeRow,
   headKeyOf,
+  type HomeView,
+  homeViewBelow,
+  isOtherHome,
   type RemovedRow,
   removedPrefixOf,
   rowsPrefixOf,
@@ -36,6 +39,8 @@ export interface WalkedFolder {
   readonly number: number
   /** Its path. */
   readonly names: readonly string[]
+  /** The walk leaves out the homes that this hides. */
+  readonly view?: HomeView
   /** When it, or a folder above it, was removed. */
   readonly removedMs?: number | undefined
 }
@@ -117,18 +122,27 @@ export class Subtree {
     if (entries.length === 0) return
     this.#files ??= await this.#member.issuer(filesIdentity)
     const verifyFile = await this.#files.verifier()
+    const { view = [] } = folder
     const rows = []
     for (const entry of entries) {
       const removed = areRemoved ? decodeRemovedRow(entry) : undefined
       const { capabilities, masks } = removed?.row ?? decodeRow(entry)
       const [capability] = capabilities
-      if (capability === undefined) continue
+      const rowName = removed?.name ?? entry.key.slice(rowsPrefixOf(folder.number).length)
+      if (capability === undefined || isOtherHome(view, rowName)) continue
+      const below = homeViewBelow(view, rowName)
       const isFile = mayBeFile(capability) && (await grants(verifyFile(capability), rights.modify))
-      rows.push({ entry, removed, recordKey: isFile ? recordKeyOf(objectIn(capability)) : undefined })
+      // Other people need the row of a removed folder of homes, to bring theirs back.
+      if (below.length === 0)
+        rows.push({ entry, removed, recordKey: isFile ? recordKeyOf(objectIn(capability)) : undefined })
       if (!(await this.isFolder(capability))) continue
-      const name = fileNameOf(removed?.name ?? entry.key.slice(rowsPrefixOf(folder.number).length))
       const removedMs = removed?.removedMs ?? folder.removedMs
-      const inner = { number: objectIn(capability), names: [...folder.names, name], removedMs }
+      const inner = {
+        number: objectIn(capability),
+        names: [...folder.names, fileNameOf(rowName)],
+        view: below,
+        removedMs,
+      }
       if (hasRights(masks[0] ?? 0, neededRights) && (await this.#mayEnter(capability))) yield* this.rowsIn(inner)
       else if (removedMs === undefined) this.skipped.push(`/${inner.names.join('/')}`)
     }

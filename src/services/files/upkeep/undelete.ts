@@ -23,6 +23,8 @@ import {
   decodeRow,
   type Directory,
   headKeyOf,
+  homeViewOf,
+  isOtherHome,
   putRemovedRow,
   type RemovedRow,
   removedPrefixOf,
@@ -95,7 +97,10 @@ export class Undeleter {
     const unread = name === undefined ? [parent] : []
     if (name !== undefined) {
       const rowName = rowNameOf(name)
-      const history = parent.isOwned ? await this.#historyOf(parent.number, name, { searches: true, signal }) : []
+      const history =
+        parent.isOwned && hasName(parent.directory, rowName)
+          ? await this.#historyOf(parent.number, name, { searches: true, signal })
+          : []
       for (const kept of history) if (kept.source !== 'present' && !isPlaceholder(kept)) yield shown(kept, names)
       const [found] = await parent.directory.lookupMany([rowName])
       if (found !== undefined) unread.push(...(await this.#below(parent, rowName, found.capability)))
@@ -105,7 +110,7 @@ export class Undeleter {
       if (!folder.isOwned || seen.has(folder.number)) continue
       seen.add(folder.number)
       for await (const kept of this.#keptIn(folder.number, undefined, signal))
-        if (!isPlaceholder(kept)) yield shown(kept, folder.names)
+        if (!isPlaceholder(kept) && hasName(folder.directory, kept.name)) yield shown(kept, folder.names)
       for await (const row of folder.directory.list('/', { capabilities: true, ...(signal && { signal }) })) {
         const capability = row.isDirectory ? row.capabilities?.[0] : undefined
         if (capability !== undefined) unread.push(...(await this.#below(folder, row.name, capability)))
@@ -126,7 +131,7 @@ export class Undeleter {
     const { directory, number, isOwned } = await this.#folderAt(names)
     if (!isOwned)
       throw new CardumenError('access-refused', `To bring ${path} back, you need the column "owner" of its folder.`)
-    const history = await this.#historyToRestore(number, name, version)
+    const history = hasName(directory, rowNameOf(name)) ? await this.#historyToRestore(number, name, version) : []
     const kept =
       version === undefined ? await this.#lastContents(history) : history.find((each) => each.version === version)
     if (kept === undefined) throw nothingKept(path, version)
@@ -455,4 +460,9 @@ function nothingKept(path: string, version: number | undefined): CardumenError {
   return new CardumenError('name-unknown', `${what} of ${path} is kept.`, {
     hint: '"cardumen undelete" lists what can be brought back.',
   })
+}
+
+/** The rows of the engine also have the history of other people's homes. */
+function hasName({ capability }: Directory, rowName: string): boolean {
+  return !isOtherHome(homeViewOf(capability), rowName)
 }

@@ -13,6 +13,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Port } from '../../../base/identifiers.ts'
 import { absent, grantedBy, hidden, isOwner, mayKnowOf, narrowed, needColumn } from './column-access.ts'
 import type { Masks } from './change-types.ts'
+import { type HomeView, homeViewBelow, homeViewOf, isOtherHome, otherHomeAbsent, withHomeView } from './home-view.ts'
 import { type PackedRow, packedRow, rowsPerPageMax } from './interface.ts'
 import { nameOf } from './row-names.ts'
 import type { Positions } from './positions.ts'
@@ -71,6 +72,7 @@ export class Reads {
 
   masks(start: Start, path: readonly string[]): Promise<Onward | { readonly masks: Masks }> {
     return this.#atRow(start, path, (location, { value }) => {
+      if (isOtherHome(location.view, location.name)) throw otherHomeAbsent()
       if (value === undefined || !mayKnowOf(value.masks, location.rights)) throw absent()
       return { masks: value.masks }
     })
@@ -93,7 +95,7 @@ export class Reads {
       return locations.map((location) => {
         const row = location && rowAt.get(location)
         const isSeen = location !== undefined && row?.value !== undefined && mayKnowOf(row.value.masks, location.rights)
-        return { found: isSeen ? foundIn(location, row) : undefined }
+        return { found: isSeen && !isOtherHome(location.view, location.name) ? foundIn(location, row) : undefined }
       })
     })
   }
@@ -110,18 +112,19 @@ export class Reads {
       1,
       Math.min(options.rowsMax, options.capabilities ? rowsWithCapabilitiesMax : rowsPerPageMax),
     )
+    const view = homeViewOf(context.capability)
     const known: StoredRow[] = []
     let { after } = options
     for (let scanned = 0; ;) {
       const chunk = scanned === 0 ? rowsMax + 1 : rowsPerPageMax
       const { rows, more } = await this.#options.store.rows(directory, { start: options.prefix, after, rowsMax: chunk })
       if (replacements.hasUnfinished) await replacements.untilFinished(rows.map(({ name }) => ({ directory, name })))
-      for (const row of rows) if (mayKnowOf(row.row.masks, held)) known.push(row)
+      for (const row of rows) if (mayKnowOf(row.row.masks, held) && !isOtherHome(view, row.name)) known.push(row)
       // A directory with rows exists. Hidden rows do not count, so that timing does not reveal them.
       if (options.after === undefined && scanned === 0 && known.length === 0)
         await this.#options.store.knownHead(directory)
       const isFull = known.length > rowsMax
-      const shown = known.slice(0, rowsMax).map((row) => this.#pageRow(row, held, options))
+      const shown = known.slice(0, rowsMax).map((row) => this.#pageRow(row, held, view, options))
       if (isFull || !more) return { rows: shown, more: isFull, position: undefined }
       after = rows.at(-1)?.name ?? ''
       scanned += rows.length
@@ -202,7 +205,7 @@ export class Reads {
     }
   }
 
-  #pageRow({ name, row, version }: StoredRow, held: number, options: PageOptions): PackedRow {
+  #pageRow({ name, row, version }: StoredRow, held: number, view: HomeView, options: PageOptions): PackedRow {
     const { masks, capabilities, enteredMs, enteredBy } = row
     const granted = grantedBy(masks, held)
     const [first] = capabilities
@@ -218,8 +221,7 @@ export class Reads {
         enteredMs,
         enteredBy,
         masks: options.columns ? masks : undefined,
-        capabilities:
-          options.capabilities && granted !== 0 ? capabilities.map((each) => narrowed(each, granted)) : undefined,
+        capabilities: options.capabilities && granted !== 0 ? asFound(capabilities, granted, view, name) : undefined,
       },
       row.links,
     )
@@ -235,10 +237,16 @@ async function again<Answer>(attempt: () => Promise<Answer | undefined>): Promis
 }
 
 /** @throws CardumenError `name-unknown`, `access-refused` */
-function foundIn({ rights }: RowLocation, { value: row, version }: Read<DirectoryRow>): FoundRow {
+function foundIn({ rights, view, name }: RowLocation, { value: row, version }: Read<DirectoryRow>): FoundRow {
+  if (isOtherHome(view, name)) throw otherHomeAbsent()
   const granted = row === undefined ? 0 : grantedBy(row.masks, rights)
   if (row === undefined || (granted === 0 && !isOwner(rights))) throw absent()
   if (granted === 0) throw hidden()
   const { capabilities, enteredMs, links } = row
-  return { capabilities: capabilities.map((each) => narrowed(each, granted)), version, enteredMs, links }
+  return { capabilities: asFound(capabilities, granted, view, name), version, enteredMs, links }
+}
+
+function asFound(stored: readonly Capability[], granted: number, view: HomeView, name: string): Capability[] {
+  const below = homeViewBelow(view, name)
+  return stored.map((each) => withHomeView(narrowed(each, granted), below))
 }

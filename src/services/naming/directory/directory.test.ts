@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { defineService } from '../../../kernel/service.ts'
 import { text } from '../../../kernel/schemas.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
+import { withHomeView } from './home-view.ts'
 import { playDirectory, refusedAs } from './fixtures/directory-world.ts'
 
 const Echo = defineService('echo', { say: { input: text(100), output: text(100) } })
@@ -125,6 +126,53 @@ describe('the directory', () => {
         await refusedAs('name-unknown', () => other.lookup('shared'))
         await refusedAs('access-refused', () => root.restrict({ rights: ['read', 'modify'] }).lookup('shared'))
         await refusedAs('right-missing', () => group.enter('shared/x', root.capability))
+      })
+    }))
+})
+
+describe("a person's root", () => {
+  it('shows one home and all common folders, by every way to the folder of homes', () =>
+    playDirectory(async ({ on }) => {
+      await on('m2', async (whole, system) => {
+        const own = withHomeView(whole.capability, [['home', 'ben']])
+        await whole.enter('/link', own)
+        const root = await whole.open('/link')
+        const created = await root.create('/home')
+        for (const path of ['/home/ana', '/home/ana/notes', '/home/ben', '/later', '/later/ana'])
+          await whole.create(path)
+        const [listed] = await Array.fromAsync(root.list('/', { prefix: 'home', capabilities: true }))
+        await whole.enter('/listed', listed?.capabilities ?? [])
+        for (const [from, homes] of [
+          [root, '/home'],
+          [whole, '/link/home'],
+          [whole, '/listed'],
+          [created, ''],
+          [await root.open('/home'), ''],
+        ] as const) {
+          assert.deepEqual(await Array.fromAsync(from.list(homes), ({ name }) => name), ['ben'])
+          assert.deepEqual(await from.lookupMany([`${homes}/ana`, `${homes}/ana/notes`]), [undefined, undefined])
+          for (const read of [
+            () => from.lookup(`${homes}/ana`),
+            () => from.getMasks(`${homes}/ana`),
+            () => from.remove(`${homes}/ana/notes`),
+          ])
+            await assert.rejects(read, { code: 'name-unknown', hint: /--everyone/ })
+          for (const change of [
+            () => from.remove(`${homes}/ana`),
+            () => from.create(`${homes}/cleo`),
+            () => from.move(`${homes}/ana`, `${homes}/ben/taken`),
+            () => from.move(`${homes}/ben`, `${homes}/cleo`),
+          ])
+            await assert.rejects(change, { code: 'access-refused' })
+        }
+        for (const change of [
+          () => root.remove('/home'),
+          () => root.move('/home', '/old'),
+          () => root.chmod('/home', [0]),
+        ])
+          await assert.rejects(change, { code: 'access-refused' })
+        for (const path of ['/later/ana', '/home/ben'])
+          assert.ok((await root.lookup(path)).capability.equals((await system.directory.lookup(path)).capability))
       })
     }))
 })

@@ -23,6 +23,7 @@ import {
   wholeMasks,
 } from './column-access.ts'
 import type { Masks } from './change-types.ts'
+import { changeOfOtherHomes, homeViewBelow, isOtherHome } from './home-view.ts'
 import type { Plan, Target } from './transaction-plan.ts'
 import type { DirectoryRow } from './rows.ts'
 import type { Start } from './walk.ts'
@@ -35,6 +36,8 @@ export interface Edit {
   readonly masks?: Masks | undefined
   readonly expected?: number | undefined
   readonly expectedObject?: number | undefined
+  /** Set if the same transaction destroys the row's folder, on condition that it is empty. */
+  readonly isOfEmptyFolder?: boolean
 }
 
 /** The caller and its operation. */
@@ -55,6 +58,7 @@ export function askingOf(clock: Clock, operation: string, context: CallContext):
 export function planEdit(plan: Plan, target: Target, edit: Edit, asking: Asking): void {
   if (edit.kind === 'check') return planCheck(plan, target, edit)
   needRight(target.location.rights, 'modify', asking.operation)
+  refuseOtherHomes(target, edit.kind === 'enter' || edit.isOfEmptyFolder === true)
   switch (edit.kind) {
     case 'enter':
       if (target.row.value !== undefined) throw asking.isInstall ? clash() : nameExists()
@@ -79,10 +83,16 @@ export function planEdit(plan: Plan, target: Target, edit: Edit, asking: Asking)
   }
 }
 
+/** @param losesNoHome - whether the change is harmless for a row that leads to the homes. */
+function refuseOtherHomes({ location: { view, name } }: Target, losesNoHome: boolean): void {
+  if (isOtherHome(view, name) || (!losesNoHome && homeViewBelow(view, name).length > 0)) throw changeOfOtherHomes(name)
+}
+
 /** Tells the caller no more than a listing would. */
 function planCheck(plan: Plan, { row, location }: Target, { expected, expectedObject }: Edit): void {
   needColumn(location.rights)
-  const isKnown = row.value !== undefined && mayKnowOf(row.value.masks, location.rights)
+  const isKnown =
+    row.value !== undefined && mayKnowOf(row.value.masks, location.rights) && !isOtherHome(location.view, location.name)
   if (expected !== (isKnown ? row.version : undefined)) throw clash()
   if (isKnown) checkObject(row.value, expectedObject)
   plan.require(row.condition)
@@ -97,6 +107,7 @@ function checkObject({ capabilities }: DirectoryRow, expected: number | undefine
 export function planMove(plan: Plan, source: Target, target: Target, asking: Asking, overwrites: boolean): void {
   needRight(source.location.rights, 'modify', asking.operation)
   needRight(target.location.rights, 'modify', asking.operation)
+  refuseOtherHomes(source, false)
   const { value: row } = source.row
   if (row === undefined || !mayKnowOf(row.masks, source.location.rights)) throw absent()
   const granted = grantedBy(row.masks, source.location.rights)
@@ -118,6 +129,7 @@ export function planMove(plan: Plan, source: Target, target: Target, asking: Ask
 /** The new row has the masks of the original, so no column gains a right. @throws CardumenError as `planEdit`. */
 export function planLink(plan: Plan, source: Target, expected: number, target: Target, asking: Asking): void {
   needRight(target.location.rights, 'modify', asking.operation)
+  for (const each of [source, target]) refuseOtherHomes(each, false)
   const row = presentRow(source, { kind: 'check', expected }, asking)
   if (!isFile(row)) throw new CardumenError('wrong-kind', 'Only a file of this system can have hard links.')
   if (target.row.value !== undefined) throw nameExists()

@@ -71,7 +71,12 @@ export class MountChanges {
     const note = { who: caller, port: Capability.portOf(folder), object, branch: folder.branch }
     const sole = soleKeyOf(object)
     const decide: Decide = (plan, [target], head) => {
-      planEdit(plan, target as Target, { kind: 'remove', expected, expectedObject: object }, asking)
+      planEdit(
+        plan,
+        target as Target,
+        { kind: 'remove', expected, expectedObject: object, isOfEmptyFolder: true },
+        asking,
+      )
       if (head?.value === undefined) throw unknownDirectory()
       if (head.value.count > 0) throw new CardumenError('directory-not-empty', `${name} is not empty.`)
       const audited = this.#member.audit.operation({ what: 'destroyed', ...note })

@@ -20,6 +20,7 @@ import { type Condition, type Entry, operationsPerTransactionMax } from '../../.
 import type { Retry } from '../../../store/retry.ts'
 import { planEdit } from './edits.ts'
 import { type Replacement, rootObject } from './interface.ts'
+import { homeViewOf } from './home-view.ts'
 import { nameOf } from './row-names.ts'
 import { Plan, type Target } from './transaction-plan.ts'
 import { encodeHead, replacementsPrefix, rowKeyOf } from './rows.ts'
@@ -114,7 +115,10 @@ export class Replacements {
     if (opened === undefined)
       throw new CardumenError('access-refused', 'A capability does not open a directory of this server.')
     const { object: directory, rights } = opened
-    return { ...edit, location: { kind: 'at', directory, rights, name: nameOf(name), conditions: [] } }
+    return {
+      ...edit,
+      location: { kind: 'at', directory, rights, view: homeViewOf(folder), name: nameOf(name), conditions: [] },
+    }
   }
 
   async #read({ rows }: Pick<Part, 'rows'>): Promise<Target[]> {

@@ -14,6 +14,7 @@ import type { Member } from '../../../kernel/member.ts'
 import { inUseMark } from '../../../kernel/ports/server-rows.ts'
 import { retryWhile } from '../../../store/retry.ts'
 import { type CapabilitySet, capabilitySet, rootName } from '../environment.ts'
+import { homeViewOf, withHomeView } from './home-view.ts'
 import { directoryIdentity, rootObject } from './interface.ts'
 
 export const rootKey = 'root'
@@ -40,6 +41,12 @@ export async function isOfReplacedKey(engine: Member['engine'], directory: Capab
 export function ownRootOf(root: Capability | undefined): number | undefined {
   const object = root && Capability.partsOf(root).object
   return object === rootObject ? undefined : object
+}
+
+/** Whether it is the system's root with all rights, except that it shows only one home. */
+export function isPersonsRoot(root: Capability): boolean {
+  const { object, caveats } = Capability.partsOf(root)
+  return object === rootObject && caveats.length > 0 && caveats.every(({ kind }) => kind === 'home')
 }
 
 /** For the directory's server, after all earlier capabilities of the root were revoked. */
@@ -69,7 +76,8 @@ export function followRoot(member: Member, onRoot: (root: Capability) => void): 
 }
 
 /**
- * Puts the current root in place of an earlier one that had all rights. Use it only for what a member has stored or was
+ * Puts the current root in place of an earlier one that had all rights, and keeps its view of the homes.
+ * Use it only for what a member has stored or was
  * started with: any member can read the current root, so that gains it nothing.
  */
 export function withCurrentRoot(set: CapabilitySet, current: Capability | undefined): CapabilitySet {
@@ -77,9 +85,12 @@ export function withCurrentRoot(set: CapabilitySet, current: Capability | undefi
   if (held === undefined || current === undefined) return set
   const [earlier, later] = [Capability.partsOf(held), Capability.partsOf(current)]
   const isWhole = ({ port, object, caveats, headerRights }: typeof earlier): boolean =>
-    port === later.port && object === rootObject && caveats.length === 0 && headerRights === later.headerRights
+    port === later.port &&
+    object === rootObject &&
+    caveats.every(({ kind }) => kind === 'home') &&
+    headerRights === later.headerRights
   const isSuperseded = isWhole(earlier) && isWhole(later) && earlier.generation < later.generation
-  return isSuperseded ? capabilitySet({ ...set, [rootName]: current }) : set
+  return isSuperseded ? capabilitySet({ ...set, [rootName]: withHomeView(current, homeViewOf(held)) }) : set
 }
 
 export function rootWrite(root: Capability): Operation {

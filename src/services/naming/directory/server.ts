@@ -24,6 +24,7 @@ import { columnNames } from '../column-names.ts'
 import { filesFeature, mayBeFile } from '../file-objects.ts'
 import { folderModeDefault, putFolderMode } from '../folder-modes.ts'
 import { hasColumn, isOwner, mayKnowOf, needColumn, needRight } from './column-access.ts'
+import { homeViewBelow, homeViewOf, isOtherHome, withHomeView } from './home-view.ts'
 import { newRootWrites } from './root.ts'
 import { askingOf, type Edit, planEdit, planMove } from './edits.ts'
 import { Feeds } from './feeds.ts'
@@ -238,8 +239,9 @@ export class DirectoryServer {
           if (target === undefined) return
           needRight(target.location.rights, 'create', 'create')
           numbers.use((number) => {
-            capability = served.capabilityFor(number)
-            planEdit(plan, target, { kind: 'enter', capabilities: [capability], masks }, asking)
+            const whole = served.capabilityFor(number)
+            capability = withHomeView(whole, homeViewBelow(target.location.view, target.location.name))
+            planEdit(plan, target, { kind: 'enter', capabilities: [whole], masks }, asking)
             const sole = { kind: 'put', key: soleKeyOf(number), value: new Uint8Array(0) } as const
             const modes = mode === folderModeDefault ? [] : [putFolderMode({ folder: number, mode })]
             plan.also({ kind: 'absent', key: headKeyOf(number) }, sole, ...modes)
@@ -325,13 +327,15 @@ export class DirectoryServer {
     needColumn(held)
     const { version, asOf } = await sequenceOf(this.#member.engine, object)
     const begin = from ?? version
+    const view = homeViewOf(capability)
     yield { sequence: begin, changes: [] }
     for await (const { sequence, changes } of feeds.events(object, begin, version, signal, asOf)) {
       if (this.#mayLosePort) await this.#checkPort()
       if (!served.isOurs()) throw new CardumenError('address-unknown', 'Another member has taken over the directory.')
       if (served.opens(capability, { operation: 'watch', caller }) === undefined)
         throw new CardumenError('capability-revoked', 'The capability was revoked or expired during the watch.')
-      yield { sequence, changes: changes.flatMap((change) => changeFor(change, held)) }
+      const named = changes.filter(({ name }) => !isOtherHome(view, name))
+      yield { sequence, changes: named.flatMap((change) => changeFor(change, held)) }
     }
   }
 

@@ -5,6 +5,7 @@ import type { Issuer } from '../../../kernel/capabilities/issuer.ts'
 import { allRights } from '../../../kernel/capabilities/rights.ts'
 import type { Condition, Engine } from '../../../platform/engine.ts'
 import { grantedBy, narrowed } from './column-access.ts'
+import { homeViewBelow, homeViewOf, isOtherHome, withHomeView } from './home-view.ts'
 import { nameOf } from './row-names.ts'
 import { DirectoryStore } from './directory-store.ts'
 
@@ -26,7 +27,8 @@ export async function lookUpStored(
   let granted: number = allRights
   for (const name of names) {
     const { port, object } = Capability.partsOf(found)
-    if (port !== issuer.port) return undefined
+    const view = homeViewOf(found)
+    if (port !== issuer.port || isOtherHome(view, nameOf(name))) return undefined
     const [grant, row] = await Promise.all([
       issuer.verify(found).catch(unlessRefused),
       store.rowWhile(object, nameOf(name), conditions),
@@ -37,7 +39,7 @@ export async function lookUpStored(
     const [next] = row.value.capabilities
     if (granted === 0 || next === undefined) return undefined
     conditions.push(row.condition)
-    found = next
+    found = withHomeView(next, homeViewBelow(view, nameOf(name)))
   }
   return narrowed(found, granted)
 }

@@ -13,6 +13,7 @@ import type { CallContext } from '../../../kernel/service.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { absent, grantedBy, hasColumn, hidden, isOwner, narrowed, needColumn } from './column-access.ts'
+import { type HomeView, homeViewBelow, homeViewOf, isOtherHome, otherHomeAbsent, withHomeView } from './home-view.ts'
 import { pathComponentsMax } from './interface.ts'
 import { nameOf } from './row-names.ts'
 import { type DirectoryRow, rowKeyOf } from './rows.ts'
@@ -31,6 +32,7 @@ export interface RowLocation {
   readonly kind: 'at'
   readonly directory: number
   readonly rights: number
+  readonly view: HomeView
   readonly name: string
   /** Conditions that the rows on the way are unchanged. */
   readonly conditions: readonly Condition[]
@@ -73,16 +75,21 @@ export class Walks {
     if (last === undefined || names.length > pathComponentsMax)
       throw new CardumenError('name-invalid', `A path to a row must have 1 to ${pathComponentsMax} names.`)
     let { object: directory, rights } = context
+    let view = homeViewOf(context.capability)
     const conditions: Condition[] = []
     for (const [at, name] of names.slice(0, -1).entries()) {
+      if (isOtherHome(view, name)) throw new RefusedOnTheWay(otherHomeAbsent(), conditions)
       const step = await this.#step(directory, rights, name, conditions)
       const use = { operation, caller: context.caller }
-      const opened = step.capabilities.map((capability) => this.#opens(capability, use)).find(Boolean)
-      if (opened === undefined) return { kind: 'on', capability: step.first, left: names.length - at - 1 }
+      const opened = this.#openAny(step.capabilities, use)
+      view = homeViewBelow(view, name)
+      if (opened === undefined)
+        return { kind: 'on', capability: withHomeView(step.first, view), left: names.length - at - 1 }
+      view = [...view, ...opened.view]
       directory = opened.object
       rights = (opened.rights & step.granted) >>> 0
     }
-    return { kind: 'at', directory, rights, name: last, conditions }
+    return { kind: 'at', directory, rights, view, name: last, conditions }
   }
 
   /**
@@ -95,18 +102,28 @@ export class Walks {
     const last = names.pop()
     if (last === undefined || path.length > pathComponentsMax) return undefined
     let { object: directory, rights } = context
+    let view = homeViewOf(context.capability)
     const conditions: Condition[] = []
     const use = { operation, caller: context.caller }
     for (const name of names) {
       const row = this.#passed.get(rowKeyOf(directory, name))
-      const opened = row?.value?.capabilities.map((capability) => this.#opens(capability, use)).find(Boolean)
-      if (row?.value === undefined || opened === undefined) return undefined
+      const opened = this.#openAny(row?.value?.capabilities ?? [], use)
+      if (row?.value === undefined || opened === undefined || isOtherHome(view, name)) return undefined
+      view = [...homeViewBelow(view, name), ...opened.view]
       conditions.push(row.condition)
       directory = opened.object
       rights = (opened.rights & grantedBy(row.value.masks, rights)) >>> 0
     }
     // Rights without a column are granted nothing by any later row.
-    return hasColumn(rights) ? { kind: 'at', directory, rights, name: last, conditions } : undefined
+    return hasColumn(rights) ? { kind: 'at', directory, rights, view, name: last, conditions } : undefined
+  }
+
+  #openAny(capabilities: readonly Capability[], use: Parameters<Served['opens']>[1]): Opened | undefined {
+    for (const capability of capabilities) {
+      const grant = this.#opens(capability, use)
+      if (grant !== undefined) return { object: grant.object, rights: grant.rights, view: homeViewOf(capability) }
+    }
+    return undefined
   }
 
   async #step(directory: number, held: number, name: string, conditions: Condition[]): Promise<Step> {
@@ -126,6 +143,12 @@ export class Walks {
       return { capabilities: row.capabilities, granted, first: narrowed(first, granted) }
     })
   }
+}
+
+interface Opened {
+  readonly object: number
+  readonly rights: number
+  readonly view: HomeView
 }
 
 interface Step {
