@@ -2,6 +2,7 @@
 import { delimiter } from 'node:path'
 import process from 'node:process'
 import { programIdVariable } from '../platform/processes.ts'
+import { jobPidVariable } from '../platform/slurm-job.ts'
 import { cachesByVariable, isHostVariable } from './host-variables.ts'
 import { ownLocale } from './inherited-state.ts'
 import { accountHomeVariable } from './user-name.ts'
@@ -13,6 +14,7 @@ export const sharedNamesVariable = 'CARDUMEN_SHARED_VARIABLES'
 const installationName =
   /^(?:PATH|SHELL|LANG|LANGUAGE|LC_\w+|TZ|LD_LIBRARY_PATH|CUDA_(?:VISIBLE_DEVICES|DEVICE_ORDER)|NODE_(?:ENV|OPTIONS|EXTRA_CA_CERTS|USE_SYSTEM_CA)|SSL_CERT_(?:FILE|DIR)|APPDATA|LOCALAPPDATA|PATHEXT|COMSPEC)$/i
 const ownSecretName = /^CARDUMEN_(?:CONTENTS_|.*(?:PASSWORD|SECRET|TOKEN))/
+const addedForSlurm = /^(?:SLURMD?|HYDRA|OMPI_MCA|PRTE_MCA)_/
 const addedByNpm = /^(?:npm_config_.*|npm_(?:node_)?execpath|INIT_CWD)$/
 
 /** All that make sense on another host, with PATH and the locale. */
@@ -31,6 +33,8 @@ export function submittedVariables(): Record<string, string> {
 /** Whether npm or a host has set the variable for this process. The next program gets its own value. */
 function isDerived(name: string): boolean {
   if (addedByNpm.test(name) && 'npm_execpath' in process.env) return true
+  if (name.startsWith('BASH_FUNC_')) return process.env[name]?.includes('/cardumen-work-') === true
+  if (addedForSlurm.test(name)) return jobPidVariable in process.env
   if (name === 'CUDA_VISIBLE_DEVICES') return programIdVariable in process.env
   if (!(accountHomeVariable in process.env)) return false
   if (name === 'OMP_NUM_THREADS') return process.env[name] === process.env['CARDUMEN_CORES']

@@ -1,6 +1,7 @@
 /**
  * Child processes of a member, for `system.run` and `system.exec`.
  */
+import type { SlurmJob } from './slurm-job.ts'
 export interface Processes {
   /** @throws CardumenError `process-failed` if the process cannot be started. */
   start(spec: ProcessSpec, events: ProcessEvents): Promise<ChildProcess>
@@ -96,6 +97,7 @@ export interface ExecutableTerms {
   readonly supervisor?: string | undefined
   /** The time that all its processes have after a SIGTERM that reaches them all. Default 2,000. */
   readonly stopTimeoutMs?: number | undefined
+  readonly slurm?: SlurmJob | undefined
   readonly script?: PinnedScript | undefined
 }
 

@@ -718,6 +718,7 @@ export class System implements AsyncDisposable {
       'timeoutMs',
       'memoryMegabytesMax',
       'isFolderImplied',
+      'slurm',
     ])
     return await withInput(options, (given) =>
       this.#gate.call({ signal: options.signal }, async () => {

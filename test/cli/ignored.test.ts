@@ -1,4 +1,4 @@
-/** Commands warn of what their user has written in vain, and are quiet otherwise. */
+/** Commands refuse or warn of what their user has written in vain, and are quiet otherwise. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
@@ -13,7 +13,7 @@ const files = {
   'bare.job': 'echo\r\n',
   'marked.sh': '\uFEFF#!/bin/sh\necho\n',
   'calls.sh': '#!/bin/sh\nsh inner.sh bare.job',
-  'inner.sh': 'echo "SLURM_JOB_ID=$SLURM_JOB_ID"',
+  'inner.sh': 'touch out-$SLURM_ARRAY_TASK_ID',
   list: 'pbs.sh\n',
   names: 'a\nb\n',
   solver: '\x7fELF\0libmpi.so.40\0',
@@ -25,22 +25,24 @@ const files = {
 }
 
 const cases: readonly (readonly [line: string, warning: RegExp | undefined])[] = [
-  ['exec -d ./slurm.sh', /#SBATCH .*-n COUNT .*--lines.* for --array, --cores for -c.*\n.*CARDUMEN_ITEM/],
+  ['exec ./slurm.sh', /#SBATCH lines, which need --detach/],
+  ['exec --literal ./slurm.sh', undefined],
+  ['exec -d sh -c true;./slurm.sh', /#SBATCH lines of .\/slurm.sh can be obeyed only/],
   ['exec sh pbs.sh', /#PBS lines of pbs.sh/],
   ['exec --lines list sh', /#PBS/],
   ['exec --in /study sh stored.sh', /#PBS/],
   ['exec -d ./windows.sh', /windows.sh has Windows line endings/],
   ['exec sh -e bare.job', /bare.job has Windows line endings/],
   ['exec ./marked.sh', /marked.sh begins with a byte order mark/],
-  ['exec ./calls.sh', /^Warning: SLURM_JOB_ID is not set. Use CARDUMEN_PROGRAM_ID.\n/],
+  ['exec ./calls.sh', /reads SLURM_ARRAY_TASK_ID, which would not be set/],
   ['exec sh plain.sh bare.job', undefined],
   ['exec cat slurm.sh', undefined],
   ['exec sh plain.sh', undefined],
-  ['exec -n 1 echo {1} {.}.png', /\{1\} is passed on.*\n.*\{\.\} is passed on/],
-  [`exec -n 1 echo {} \${1}`, undefined],
+  ['exec -n 1 echo {1} {.}.png', /\{1\} is not supported/],
+  [`exec -n 1 echo {} \${1} [0-9]{2}`, undefined],
   ['exec echo a{1}', undefined],
   ['exec -n 1 -e SEED={} true', /env SEED=\{\}/],
-  ['exec -d --output /%j.out true', /%j in --output/],
+  ['exec -d -n 2 --output /%A.out true', /the same file for several/],
   ['exec -d --gang 2 env ./solver', /Open MPI/],
   ['up --members 1 --config typo.mts', /"member" in .* Did you mean "members"/],
   ['service apply typo.mts', /"member" in/],
@@ -66,8 +68,9 @@ describe('what has no effect', () => {
 
   const optionsOfCase = firstCaseOnly()
   for (const [line, warning] of cases)
-    it(`"${line}" ${warning ? 'warns' : 'does not warn'}`, optionsOfCase(), async () => {
-      const { stderr } = await box.run(line.split(' '))
+    it(`"${line}" ${warning ? 'is reported' : 'is accepted'}`, optionsOfCase(), async () => {
+      const { code, stderr } = await box.run(line.split(' '))
+      if (line.startsWith('exec')) assert.equal(code, warning ? 2 : 0, stderr)
       assert.doesNotMatch(stderr, /hunter2/)
       if (warning === undefined) assert.doesNotMatch(stderr, /Warning/)
       else assert.match(stderr, warning)

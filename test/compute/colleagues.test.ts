@@ -139,10 +139,10 @@ describe('colleagues on one host', () => {
 
   it('a script in a shared home is checked from a local folder', slowWithFuse, async () => {
     useHomes('shared/home')
-    await system.files.put('/home/ana/job.sh', 'echo $SLURM_JOB_ID', { parents: true })
+    await system.files.put('/home/ana/job.sh', 'touch $PBS_JOBID', { parents: true })
     for (const path of ['~/job.sh', `${sandbox.folder}/shared/home/ana/job.sh`]) {
       const { stderr } = await sandbox.run(['exec', 'sh', '-c', `. ${path}`], { env: { CARDUMEN_PERSON: 'ana' } })
-      assert.match(stderr, /SLURM_JOB_ID is not set/, path)
+      assert.match(stderr, /PBS_JOBID, which would not be set/, path)
     }
   })
 

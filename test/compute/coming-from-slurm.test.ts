@@ -1,16 +1,17 @@
 /** Runs the command of each row of "Coming from Slurm", in the page's order, and expects what Slurm's does. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { after, before, describe, it } from 'node:test'
 import { root } from '../../scripts/tools.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
-import { slow } from '../support/effort.ts'
+import { onlyIf, slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 
 const page = readFileSync(`${root}/docs/coming-from/slurm.md`, 'utf8')
+const calls = page.split('\n## ').find((section) => section.startsWith('Their call')) ?? ''
 const job =
-  '#!/bin/sh\necho "$MODEL item=$CARDUMEN_ITEM cores=$CARDUMEN_CORES rank=$CARDUMEN_RANK gpu=$CUDA_VISIBLE_DEVICES index=$SLURM_ARRAY_TASK_ID"'
+  '#!/bin/sh\necho "$MODEL item=$CARDUMEN_ITEM cores=$CARDUMEN_CORES rank=$CARDUMEN_RANK gpu=$CUDA_VISIBLE_DEVICES index=$\u007BSLURM_ARRAY_TASK_ID-}"'
 
 describe('coming from Slurm', slow, () => {
   let box: Sandbox
@@ -48,12 +49,12 @@ describe('coming from Slurm', slow, () => {
   }
 
   const checks: Readonly<Record<string, (line: string) => Promise<unknown>>> = {
+    'sbatch job.sh': logs(/linear/),
     'sbatch -J fit job.sh': prints(/^fit$/),
     'sbatch --wait': prints(/fit is done/),
     'tail -f slurm-42.out': prints(/linear item= cores=1/),
     '--array=1-3%2': logs(/item=3/, '/3'),
     '--array=0,4,7': logs(/index=4/, '/2'),
-    $SLURM_JOB_ID: logs(/\d{18}\n.*\//),
     '--time=30': logs(/cores=1/),
     '--cpus-per-task=2': logs(/cores=2/),
     '--mem=500M': async (line) => prints(/"memory":500/)(`ps ${await finished(line)} --json`),
@@ -111,7 +112,63 @@ describe('coming from Slurm', slow, () => {
   })
   after(() => box[Symbol.asyncDispose]())
 
-  for (const [, theirs = '', ours = ''] of page.matchAll(/^\| `(.+?)`.* \| `(.+?)`/gm))
+  /** Submits a script with these lines, and resolves to its name when it has ended. */
+  async function batch(lines: readonly string[], expectedCode = 0): Promise<string> {
+    writeFileSync(`${box.folder}/batch.sh`, `#!/bin/bash -l\n${lines.join('\n')}\n`, { mode: 0o755 })
+    return await finished('exec -d ./batch.sh', expectedCode)
+  }
+
+  const textOf = (path: string): string => readFileSync(`${box.folder}/${path}`, 'utf8')
+
+  it("the page's script runs its array, and writes the files that it names", async () => {
+    writeFileSync(`${box.folder}/fit`, '#!/bin/sh\necho $1 $SLURM_CPUS_PER_TASK; echo oh >&2', { mode: 0o755 })
+    const script = /```sh\n#!.*\n([^`]*)```/.exec(page)?.[1] ?? ''
+    assert.equal(await batch([script]), 'model')
+    const files = readdirSync(`${box.folder}/logs`).toSorted()
+    assert.match(files.join(), /^model-(\d{9})_0.out,model-\1_2.out$/)
+    assert.equal(textOf(`logs/${files[1]}`), '2 2\noh\n')
+    assert.equal(await cardumen('logs model/2 --raw'), '2 2\noh')
+  })
+
+  it('a script has its folder, input and variables, and is warned of its time limit', async () => {
+    await batch([
+      '#SBATCH -D logs -i ../samples.txt -o out -e err --export=NONE -t 1 --signal=B:USR1@58',
+      'trap "echo warned; exit" USR1',
+      'module load bash; cat; echo "model=$MODEL"; sleep 600 & wait',
+    ])
+    assert.equal(textOf('logs/out'), 'tuna\ncod\nmodel=\nwarned\n')
+    assert.match(textOf('logs/err'), /module bash is taken to be/)
+  })
+
+  it('a module that is missing ends the script at once', async () => {
+    const name = await batch(['#SBATCH -o missing', 'module load absent/1.0', 'touch went-on'], 137)
+    assert.match(await cardumen(`logs ${name} --raw`), /CARDUMEN_MODULES=installed/)
+    assert.equal(existsSync(`${box.folder}/went-on`), false)
+    await finished('exec -d -e CARDUMEN_MODULES=installed ./batch.sh')
+  })
+
+  for (const nodes of ['', '-N 1'])
+    it(
+      `srun and mpiexec start each task once with "-n 2 ${nodes}"`,
+      onlyIf(existsSync('/usr/bin/mpiexec.hydra'), 'with MPICH'),
+      async () => {
+        await batch([
+          `#SBATCH -n 2 ${nodes} -o tasks`,
+          `srun sh -c 'echo task $SLURM_PROCID of $SLURM_NTASKS' | sort`,
+          `mpiexec.hydra sh -c 'echo rank $PMI_RANK' | sort`,
+          'srun -n1 --exclusive echo one',
+        ])
+        assert.equal(textOf('tasks'), 'task 0 of 2\ntask 1 of 2\nrank 0\nrank 1\none\n')
+      },
+    )
+
+  it("the items of a sweep get the parts of their lines, also in their files' names", async () => {
+    writeFileSync(`${box.folder}/sounds`, 'a/b.wav\nc.wav\n')
+    await finished('exec -d --lines sounds --output /sounds/{/.}-%a echo {.}.flac {//} {#}')
+    assert.equal(await cardumen('cat /sounds/b-1'), 'a/b.flac a 1')
+  })
+
+  for (const [, theirs = '', ours = ''] of calls.matchAll(/^\| `(.+?)`.* \| `(.+?)`/gm))
     it(`${theirs} is ${ours}`, async () => {
       const check = checks[theirs] ?? assert.fail('This row has no test.')
       await check(ours)

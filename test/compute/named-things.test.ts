@@ -90,14 +90,14 @@ describe('a pool with --multi-user, and people on other hosts', needsPostgres, (
 
   it('a script is checked in the home in which the program will find it', async () => {
     mkdirSync(`${top}/people/ana/study`, { recursive: true })
-    writeFileSync(`${top}/people/ana/study/job.sh`, '#!/bin/sh\necho $SLURM_JOB_ID\n', { mode: 0o755 })
+    writeFileSync(`${top}/people/ana/study/job.sh`, '#!/bin/sh\ntouch $PBS_JOBID\n', { mode: 0o755 })
     for (const command of [
       ['study/job.sh'],
       ['sh', '-c', 'cd study && ./job.sh'],
       ['sh', '-c', '"$HOME"/study/job.sh'],
     ]) {
       const { stderr } = await box.run(['exec', ...command], optionsOf('ana'))
-      assert.match(stderr, /SLURM_JOB_ID is not set/, command.join(' '))
+      assert.match(stderr, /PBS_JOBID, which would not be set/, command.join(' '))
     }
   })
 

@@ -125,11 +125,8 @@ describe("a lab's first week", needs(), () => {
     )
   })
 
-  it('a script for sbatch is told what is ignored, and runs in our form', async () => {
-    const submit = (options: string, item = ''): Promise<string> =>
-      shared(cleo, `cardumen exec --detach --name count ${options} sh count.sbatch ${item} 2>&1; ${awaited('count')}`)
-    assert.match(await submit(''), /#SBATCH[^]*-n /)
-    await submit('--cores 1 -n 2', '{}')
+  it('a script for sbatch runs as it is', async () => {
+    await shared(cleo, `cardumen exec --detach --name count sh count.sbatch; ${awaited('count')}`)
     assert.equal(await shared(cleo, 'cat ../home/cleo/task-[12]'), 'task 1 with 1 thread\ntask 2 with 1 thread\n')
   })
 

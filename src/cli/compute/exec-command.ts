@@ -20,7 +20,6 @@ import type { System } from '../../services/system.ts'
 import { onInterruption } from '../shell/interruption.ts'
 import { envOption, forward, passOutputs, reportedCode, SignalRelay } from './attached-program.ts'
 import { execDetached, ownProgram } from './detached.ts'
-import { warnOfIgnored } from './ignored.ts'
 import { warnOfInheritance } from './inheritance-warnings.ts'
 import { countMax, execAwayFrom, failuresOption, readLines, retriesMax, runMany } from './attached-sweep.ts'
 import { offeredInput } from './offered-input.ts'
@@ -30,6 +29,7 @@ import {
   argument,
   defineCommand,
   option,
+  type OptionsOf,
   repeated,
   type StandardOptions,
   timeOption,
@@ -46,54 +46,55 @@ const rowsDefault = 24
 
 const systemFolderOption = option('--in <folder>', 'work in this folder of the system; needs no mount')
 
+const execInputs = [
+  argument('<file>', 'a name in the PATH of the host, or a path'),
+  argument('[args...]', 'its arguments'),
+  option('--on <host>', 'run it on this host or member'),
+  option('--arch <name>', 'run it on a host with this architecture, such as x64 or arm64'),
+  envOption,
+  option('-E, --keep-env', 'changes nothing: it always gets your umask and your variables'),
+  option('--folder <path>', 'its working folder (default: the current one)'),
+  systemFolderOption,
+  option('-t, --terminal', 'give it a terminal, for an interactive program'),
+  option('--priority <level>', 'its share of busy processors').choices(executablePriorities),
+  timeOption('--timeout <time>', 'end it after this time'),
+  option('--memory <size>', 'kill it above this much memory, such as 500M or 2G', megabytes),
+  option('-n, --count <runs>', 'run it many times; {} is the number of the run', wholeNumber(1, countMax)),
+  option(
+    '--lines <file>',
+    'run it for each line; {} is the line, {.} {/} {//} {/.} are its parts, and - reads the input',
+  ).conflicts(['count', 'terminal']),
+  option('--input <file>', 'with -n, --lines or --detach: the input of each run; - waits for all of a pipe'),
+  option('--retries <n>', 'with -n, --lines or --detach: repeat a failed run so often', wholeNumber(0, retriesMax)),
+  failuresOption,
+  option(
+    '--at-once <runs>',
+    `the most runs at a time (default: ${atOnceDefault}; detached, one for each core)`,
+    wholeNumber(1, atOnceMax),
+  ),
+  option('-d, --detach', 'leave it running, and print its name for logs, wait, kill, move and freeze').conflicts(
+    'terminal',
+  ),
+  option('--name <name>', 'with --detach: its name'),
+  option(
+    '--output <path>',
+    'with --detach: also store its output in this file of the system, and errors in PATH.err; {} is the number of the item or rank; /dev/null keeps only the log',
+  ),
+  timeOption('--stop-timeout <time>', 'with --detach: the time from SIGTERM to SIGKILL, 10 s by default'),
+  option('--after <name>', 'with --detach: start when this program or sweep has succeeded; may be repeated', repeated),
+  option('--after-any <name>', 'like --after, but it may also have failed or been killed', repeated),
+  ...needsOptions,
+  option('--literal', 'replace only {}, and neither obey nor refuse #SBATCH lines, {.} and the like'),
+]
+
+type ExecFlags = OptionsOf<typeof execInputs>
+
 export const execCommand = defineCommand({
   name: 'exec',
   summary: 'run any executable on the host that suits best',
   description:
     'Runs an executable, without a shell, on the most suitable host that has it, in the current folder and with your variables.\nInput, output, signals and the exit code are passed on. Options after FILE belong to the executable.\nWith --detach it outlives this terminal, and starts again on another host if its own leaves or dies. No memory moves: it resumes from its own checkpoint.',
-  inputs: [
-    argument('<file>', 'a name in the PATH of the host, or a path'),
-    argument('[args...]', 'its arguments'),
-    option('--on <host>', 'run it on this host or member'),
-    option('--arch <name>', 'run it on a host with this architecture, such as x64 or arm64'),
-    envOption,
-    option('-E, --keep-env', 'changes nothing: it always gets your umask and your variables'),
-    option('--folder <path>', 'its working folder (default: the current one)'),
-    systemFolderOption,
-    option('-t, --terminal', 'give it a terminal, for an interactive program'),
-    option('--priority <level>', 'its share of busy processors').choices(executablePriorities),
-    timeOption('--timeout <time>', 'end it after this time'),
-    option('--memory <size>', 'kill it above this much memory, such as 500M or 2G', megabytes),
-    option('-n, --count <runs>', 'run it many times; {} is the number of the run', wholeNumber(1, countMax)),
-    option('--lines <file>', 'run it for each line; {} is the line, and - reads the input').conflicts([
-      'count',
-      'terminal',
-    ]),
-    option('--input <file>', 'with -n, --lines or --detach: the input of each run; - waits for all of a pipe'),
-    option('--retries <n>', 'with -n, --lines or --detach: repeat a failed run so often', wholeNumber(0, retriesMax)),
-    failuresOption,
-    option(
-      '--at-once <runs>',
-      `the most runs at a time (default: ${atOnceDefault}; detached, one for each core)`,
-      wholeNumber(1, atOnceMax),
-    ),
-    option('-d, --detach', 'leave it running, and print its name for logs, wait, kill, move and freeze').conflicts(
-      'terminal',
-    ),
-    option('--name <name>', 'with --detach: its name'),
-    option(
-      '--output <path>',
-      'with --detach: also store its output in this file of the system, and errors in PATH.err; {} is the number of the item or rank; /dev/null keeps only the log',
-    ),
-    timeOption('--stop-timeout <time>', 'with --detach: the time from SIGTERM to SIGKILL, 10 s by default'),
-    option(
-      '--after <name>',
-      'with --detach: start when this program or sweep has succeeded; may be repeated',
-      repeated,
-    ),
-    option('--after-any <name>', 'like --after, but it may also have failed or been killed', repeated),
-    ...needsOptions,
-  ],
+  inputs: execInputs,
   passesOptionsOn: true,
   examples: [
     ['cardumen exec -- sort < big.txt', 'sort a local file on the best host'],
@@ -101,6 +102,7 @@ export const execCommand = defineCommand({
     ['cardumen exec --detach --in /film -- ./render', 'keep it running, on any host'],
     ['cardumen exec -d --lines jobs.txt -- sh -c {}', 'queue a command for each line'],
     ['cardumen exec -d --cores 4 --resource gpu -- ./train', 'wait for four cores and a GPU'],
+    ['cardumen exec -d ./job.sbatch', 'submit a script for Slurm, as sbatch does'],
     ['cardumen exec -d --gang 8 -- ./solver {}', 'eight ranks at once, or none'],
     ['cardumen exec -d --after frames -- ./encode', 'start when "frames" has succeeded'],
     ['cardumen exec -t --cores 2 --resource gpu -- bash', 'a shell that holds two cores and a GPU'],
@@ -109,57 +111,41 @@ export const execCommand = defineCommand({
   ],
   exitCodes:
     'that of the executable, or 128 plus its signal; 124 at the time limit; 127 if no host can run it. With -n or --lines, that of the failed run with the lowest number. With --detach, 0 once it has started or is queued.',
-  async run(options, file: string, args: readonly string[]) {
-    const { on, arch, env, priority, count, atOnce, retries, maxFailures: failuresMax } = options
-    const items = options.lines === undefined ? count : await readLines(options.lines)
-    if (items === undefined && atOnce !== undefined) throw usageError('--at-once needs -n or --lines.')
-    if (items === undefined && failuresMax !== undefined) throw usageError('--max-failures needs -n or --lines.')
-    if (items === undefined && retries !== undefined && !options.detach)
-      throw usageError('--retries needs -n, --lines or --detach.')
-    if (items === undefined && options.input !== undefined && !options.detach)
-      throw usageError(
-        '--input needs -n, --lines or --detach.',
-        'Otherwise the program reads the input of this command.',
-      )
-    if (count !== undefined && options.terminal) throw usageError('-t and -n exclude each other.')
-    if (!options.detach && (options.name ?? options.stopTimeout) !== undefined)
-      throw usageError('--name and --stop-timeout need --detach.')
-    if (!options.detach && options.output !== undefined) throw usageError('--output needs --detach.')
-    const after = [
-      ...(options.after ?? []).map((name) => ({ name, acceptsFailure: false })),
-      ...(options.afterAny ?? []).map((name) => ({ name, acceptsFailure: true })),
-    ]
-    if (!options.detach && after.length > 0)
-      throw usageError('--after and --after-any need --detach.', 'To wait in this terminal, use "cardumen wait".')
-    if (after.some(({ name }) => name === ''))
-      throw usageError('--after and --after-any need a name, and one is empty.')
+  async run(typed, file: string, args: readonly string[]) {
+    const typedItems = typed.lines === undefined ? typed.count : await readLines(typed.lines)
+    checkCombination(typed, typedItems !== undefined)
+    const typedGang = gangOf(typed, [file, ...args])
+    const place = placeOf(typed)
+    refuseOtherProgram(file, place)
+    await using system = await joinHere(typed, typed.folder)
+    const reviews = await warnOfInheritance(system, args, place)
+    const { obeyForeignSyntax } = await import('./foreign-syntax.ts')
+    const command = { ...place, file, args, items: typedItems, gang: typedGang, reviews }
+    const slurm = typed.literal ? undefined : await obeyForeignSyntax(system, command, typed)
+    const options = { ...typed, ...slurm?.settings }
+    const { atOnce, retries, maxFailures: failuresMax } = options
+    const items = typedItems ?? options.count
+    const hasLineParts = typed.literal !== true
+    if (items === undefined) refuseSweepOptions(options)
     const needs = needsOf(
       options.detach && items !== undefined && atOnce === undefined ? { cores: 1, ...options } : options,
     )
-    const gang = gangOf(options, [file, ...args])
     const common: ExecOptions = {
-      on,
-      arch,
-      env: {
-        ...(options.terminal && { TERM: process.env['TERM'] ?? 'dumb' }),
-        ...env,
-      },
-      priority,
-      workingFolder: options.in === undefined ? resolve(options.folder ?? '.') : options.folder,
-      isFolderImplied: options.folder === undefined,
-      systemFolder: options.in,
-      copyFolder: process.env[copyFolderVariable] || undefined,
+      ...placeOf(options),
+      arch: options.arch,
+      priority: options.priority,
       terminal: options.terminal && terminalSize(),
       timeoutMs: options.timeout,
       memoryMegabytesMax: options.memory,
+      ...(slurm && { slurm: slurm.job }),
     }
-    refuseOtherProgram(file, common)
-    await using system = await joinHere(options, options.folder)
-    const reviews = await warnOfInheritance(system, args, common)
-    await warnOfIgnored(system, { ...common, file, args, items, gang, reviews }, options)
     const input = options.detach || items !== undefined ? await offeredInput(options) : undefined
     if (options.detach) {
       const { name, stopTimeout: stopTimeoutMs = stopTimeoutMsDefault } = options
+      const after = [
+        ...(options.after ?? []).map((each) => ({ name: each, acceptsFailure: false })),
+        ...(options.afterAny ?? []).map((each) => ({ name: each, acceptsFailure: true })),
+      ]
       for (const each of after) each.name = (await ownProgram(system, each.name))?.name ?? each.name
       const submission = {
         ...common,
@@ -168,10 +154,11 @@ export const execCommand = defineCommand({
         stopTimeoutMs,
         retries,
         items,
+        hasLineParts,
         atOnce,
         failuresMax,
         needs,
-        gang,
+        gang: gangOf(options, [file, ...args]),
         after,
         output: options.output,
         input: input && (await system.files.create(input, { temporary: true })).capability,
@@ -190,10 +177,44 @@ export const execCommand = defineCommand({
     const limits = { atOnce: atOnce ?? atOnceDefault, retries, failuresMax }
     const stdin = (): string | Readable => (input === undefined ? '' : Readable.from(input(0)))
     return await runMany(countOf(items), limits, relay, (number, failedOn) =>
-      execAwayFrom(system, failedOn, file, withItem({ ...common, args, stdin: stdin() }, items, number)),
+      execAwayFrom(system, failedOn, file, withItem({ ...common, args, stdin: stdin() }, items, number, hasLineParts)),
     )
   },
 })
+
+/** @throws CardumenError `option-invalid`. */
+function checkCombination(options: ExecFlags, isSweep: boolean): void {
+  if (options.count !== undefined && options.terminal) throw usageError('-t and -n exclude each other.')
+  const after = [...(options.after ?? []), ...(options.afterAny ?? [])]
+  if (options.detach && after.includes('')) throw usageError('--after and --after-any need a name, and one is empty.')
+  if (options.detach) return
+  if (!isSweep) refuseSweepOptions(options)
+  if (!isSweep && options.retries !== undefined) throw usageError('--retries needs -n, --lines or --detach.')
+  if (!isSweep && options.input !== undefined)
+    throw usageError('--input needs -n, --lines or --detach.', 'Otherwise the program reads the input of this command.')
+  if ((options.name ?? options.stopTimeout) !== undefined) throw usageError('--name and --stop-timeout need --detach.')
+  if (options.output !== undefined) throw usageError('--output needs --detach.')
+  if (after.length > 0)
+    throw usageError('--after and --after-any need --detach.', 'To wait in this terminal, use "cardumen wait".')
+}
+
+/** A detached program may also become a sweep through `#SBATCH --array`. */
+function refuseSweepOptions({ atOnce, maxFailures }: ExecFlags): void {
+  if (atOnce !== undefined) throw usageError('--at-once needs -n or --lines.')
+  if (maxFailures !== undefined) throw usageError('--max-failures needs -n or --lines.')
+}
+
+/** Where a program runs, and its variables. */
+function placeOf(options: ExecFlags): ExecOptions {
+  return {
+    on: options.on,
+    env: { ...(options.terminal && { TERM: process.env['TERM'] ?? 'dumb' }), ...options.env },
+    workingFolder: options.in === undefined ? resolve(options.folder ?? '.') : options.folder,
+    isFolderImplied: options.folder === undefined,
+    systemFolder: options.in,
+    copyFolder: process.env[copyFolderVariable] || undefined,
+  }
+}
 
 /** A name may mean a stored program, as after the activation of a venv. A host finds that only in a folder of the system. */
 function refuseOtherProgram(file: string, { env, systemFolder, workingFolder = '.' }: ExecOptions): void {

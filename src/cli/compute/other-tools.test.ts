@@ -1,13 +1,29 @@
-/** The advice for scripts that were written for a scheduler. */
+/** What is obeyed and what is refused of the syntax of Slurm and GNU parallel. */
 import assert from 'node:assert/strict'
+import { posix } from 'node:path'
 import { it } from 'node:test'
 import { fc } from '../../../test/support/seeded-properties.ts'
-import { parseDuration } from '../../admin/units.ts'
-import { directiveWarnings, timeoutFor, variableWarnings } from './other-tools.ts'
-import { scriptTextWarnings } from './script-text.ts'
+import { arrayIndicesOf, filledPattern, type SlurmJob } from '../../platform/slurm-job.ts'
+import { withItem } from '../../services/detached/interface.ts'
+import { callsCommand, refuseUnsetVariables } from './other-tools.ts'
+import { scriptTextFaults } from './script-text.ts'
+import { directivesOf, directiveWords } from './slurm/sbatch-lines.ts'
+import { type Settings, translate } from './slurm/sbatch-settings.ts'
 
-it("the advice for each form of Slurm's --time gives the same time", async () => {
-  const part = fc.integer({ min: 1, max: 99 })
+/** Each `;` begins another line. */
+function translated(lines: string, typed: Partial<Settings> = {}, startsTasks = false): Record<string, unknown> {
+  const script = `#!/bin/sh\n#SBATCH ${lines.replaceAll('; ', '\n\n#SBATCH ')}\ntrue\n#SBATCH --hold`
+  const hosts = new Map([['fish1', 8]])
+  const { settings, job } = translate(
+    directivesOf(directiveWords(script)),
+    { env: {}, ...typed },
+    { startsTasks, hosts },
+  )
+  return { ...job, ...settings }
+}
+
+it("each form of Slurm's --time gives its time", async () => {
+  const part = fc.integer({ min: 1, max: 20 })
   await fc.assert(
     fc.property(part, part, part, part, (days, hours, minutes, seconds) => {
       const [d, h, m] = [days * 86_400, hours * 3_600, minutes * 60]
@@ -19,44 +35,89 @@ it("the advice for each form of Slurm's --time gives the same time", async () =>
         [`${days}-${hours}:${minutes}`, d + h + m],
         [`${days}-${hours}:${minutes}:${seconds}`, d + h + m + seconds],
       ] as const)
-        for (const line of [
-          `--time=${time}`,
-          `--time ${time}`,
-          `-t ${time}`,
-          `-t${time}`,
-          `-c 2 --time="${time}" # so`,
-        ]) {
-          const [warning = ''] = directiveWarnings('job.sh', `#!/bin/sh\n#SBATCH ${line}\n`)
-          assert.equal(parseDuration(/--timeout (\S+) for/.exec(warning)?.[1] ?? ''), total * 1_000, line)
-        }
+        for (const line of [`--time ${time}`, `-t${time}`, `-c 2 --time="${time}" # it's so`])
+          assert.equal(translated(line)['timeout'], total * 1_000, line)
     }),
   )
-  assert.deepEqual(['0', 'UNLIMITED'].map(timeoutFor), ['no option', 'no option'])
 })
 
-it('every variable of Slurm that a script reads gets one warning, unless something sets it', async () => {
-  const name = fc.stringMatching(/^SLURM_[A-Z]{1,8}(_[A-Z]{1,8}){0,2}$/)
-  await fc.assert(
-    fc.property(name, (each) => {
-      for (const use of [`rm -r /tmp/$${each}`, `echo "${each}=\${${each}}"`, `os.environ['${each}']`]) {
-        assert.equal(variableWarnings(use, {}).filter((text) => text.startsWith(`${each} is not set`)).length, 1, use)
-        assert.deepEqual(variableWarnings(use, { [each]: '1' }), [])
-        assert.deepEqual(variableWarnings(`export ${each}=$CARDUMEN_ITEM\n${use}`, {}), [])
-        assert.match(variableWarnings(use, {}, { [each]: '1' }).join(), /your value in every item/)
-      }
-    }),
-  )
-  assert.deepEqual(variableWarnings('cd $SLURM_SUBMIT_DIR', {}), [
-    'SLURM_SUBMIT_DIR is not set. Use CARDUMEN_SUBMIT_FOLDER.',
+it('#SBATCH lines become the options that reserve the same', () => {
+  for (const [lines, expected] of [
+    ['-n 4; -c 2; --mem-per-cpu=1g; -t 0', { cores: 8, memory: 8_192, gang: undefined, timeout: undefined }],
+    [
+      '-N 2; --tasks-per-node=3; --mem=8gb; --gres=gpu:v100:2',
+      { gang: [2], perHost: 1, cores: 3, resource: { gpu: 2 } },
+    ],
+    ['-N 2; --gpus=4; --mem 0', { resource: { gpu: 2 }, memory: undefined, tasks: 2 }],
+    ['-a 0-15:5,2%2; --mail-typ=ALL', { count: 5, atOnce: 2, output: 'slurm-%A_%a.out' }],
+    ['--exclusive; -x node[1-3]; --gres=gpu', { cores: 8, resource: { gpu: 1 } }],
+    ['-d afterok:a:b,afterany:c', { after: ['a', 'b'], afterAny: ['c'] }],
+    ['--export=A,B=1=2; -o "a b#"', { exportedNames: ['A'], env: { B: '1=2' }, output: 'a b#' }],
+    ['--signal=B:10@90', { warning: { signal: 'SIGUSR1', beforeMs: 90_000 } }],
+  ] as const) {
+    const all = translated(lines)
+    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((name) => [name, all[name]])), expected, lines)
+  }
+  assert.partialDeepStrictEqual(translated('-n 4 --mem-per-cpu=5', {}, true), {
+    gang: [4],
+    mpi: true,
+    cores: 1,
+    memory: 5,
+  })
+  const typed = { cores: 2, memory: 7, count: 3, timeout: 1 }
+  assert.partialDeepStrictEqual(translated('-c 8 --mem=$M -a 0-9 -t 5', typed), {
+    ...typed,
+    cpusPerTask: 2,
+    array: undefined,
+  })
+})
+
+it('a line that cannot be obeyed is refused', () => {
+  for (const lines of [
+    '--begin=now+1',
+    '-H',
+    '--m=1',
+    '-t soon',
+    '-a 3-1',
+    '-d afternotok:a',
+    '-x fish[1-2]',
+    '-N2 -a 1-2',
+    '-c',
   ])
+    assert.throws(() => translated(lines), /cannot be obeyed/, lines)
 })
 
-it('a variable that differs between ranks or items is never replaced by one value for all', () => {
-  for (const name of ['SLURM_PROCID', 'SLURM_NODEID', 'SLURM_LOCALID', 'SLURM_ARRAY_TASK_ID', 'SLURM_JOB_ID'])
-    assert.match(variableWarnings(`$${name}`, {}).join(), /Use .*CARDUMEN_/)
+it('the name of a file has the id of the job, and the index of the item', () => {
+  assert.deepEqual(arrayIndicesOf('7,0-4:2,2'), [0, 2, 4, 7])
+  const job = { id: 100, name: 'fit', array: '7,0-4:2' } as SlurmJob
+  const place = { item: 4, rank: 0, host: 'b', node: 0 }
+  assert.equal(filledPattern('%x-%A_%3a-%j-%N%%j', job, place), 'fit-100_007-104-b%j')
 })
 
-it('a text gets a warning only where its reader would stumble', () => {
+it('a variable that would be empty is refused only where the script depends on it', () => {
+  const check = (code: string) => () => refuseUnsetVariables(code, /SLURM_X/g, {})
+  for (const code of ['rm -r a/$SLURM_X', 'echo $SLURM_X > a', "os.environ['SLURM_X']"])
+    assert.throws(check(code), /SLURM_X/)
+  for (const code of ['echo "$SLURM_X"', 'a $\u007BSLURM_X:-1}', '[ -z "$SLURM_X" ] || a $SLURM_X']) check(code)()
+  assert.deepEqual(
+    ['id=$(sbatch a)', 'A=1 sbatch a', 'echo use sbatch a', 'sbatch = 1'].map((code) => callsCommand(code, 'sbatch')),
+    [true, true, false, false],
+  )
+})
+
+it("the parts of a line are those of its path, and a line's own braces stay", async () => {
+  const name = fc.stringMatching(/^[a-z{}$&][a-z{}.$&]{0,4}$/)
+  await fc.assert(
+    fc.property(fc.constantFrom('', '/'), fc.array(name, { minLength: 1, maxLength: 3 }), (start, names) => {
+      const line = start + names.join('/')
+      const { base, ext, name: stem } = posix.parse(line)
+      const { args } = withItem({ args: ['{.}', '{/}', '{//}', '{/.}', '{#}'] }, ['other', line], 2, true)
+      assert.deepEqual(args, [line.slice(0, line.length - ext.length), base, posix.dirname(line), stem, '2'])
+    }),
+  )
+})
+
+it('a text is refused only where its reader would stumble', () => {
   for (const [path, head, reader, warning] of [
     ['job', 'echo\r\n', 'kernel', /Windows/],
     ['job', 'echo\r\n', 'shell', /Windows/],
@@ -72,5 +133,5 @@ it('a text gets a warning only where its reader would stumble', () => {
     ['table.csv', '\xEF\xBB\xBFa,b\r\n', undefined, /^$/],
     ['solver', '\x7FELF\0\r\n', 'kernel', /^$/],
   ] as const)
-    assert.match(scriptTextWarnings(path, head, reader).join(), warning, JSON.stringify([path, head, reader]))
+    assert.match(scriptTextFaults(path, head, reader).join(), warning, JSON.stringify([path, head, reader]))
 })

@@ -5,7 +5,7 @@ import { basename } from 'node:path'
  * @param head - the beginning of the file, as Latin-1.
  * @param reader - who reads it: the kernel if it is the executable, a shell if it is that shell's script.
  */
-export function scriptTextWarnings(path: string, head: string, reader: 'kernel' | 'shell' | undefined): string[] {
+export function scriptTextFaults(path: string, head: string, reader: 'kernel' | 'shell' | undefined): string[] {
   const isUtf16 = /^(?:\xFF\xFE|\xFE\xFF)/.test(head)
   if (!isUtf16 && head.includes('\0')) return []
   const hasMark = head.startsWith('\xEF\xBB\xBF')

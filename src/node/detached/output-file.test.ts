@@ -63,13 +63,13 @@ play("an earlier start cannot change its successor's file", async (system, world
 play('a pattern that cannot work is refused, and creates nothing', async (system) => {
   for (const [output, isSweep, folder, message] of [
     ['/out/', false, undefined, /does not name a file/],
-    ['/out/{}/../all', true, undefined, /the same file for all/],
+    ['/out/{}/../all', true, undefined, /the same file for several/],
     ['/out/{}', false, undefined, /has no number/],
     ['out/{}', true, undefined, /folder is local/],
     ['{}', true, { path: '/out' }, /out/],
   ] as const)
     await assert.rejects(
-      prepareOutput(system, { output, options: {}, origin: { folder } } as Program, isSweep),
+      prepareOutput(system, { output, options: {}, origin: { folder } } as Program, { items: isSweep ? 2 : undefined }),
       message,
     )
   await assert.rejects(system.files.stat('/out'), { code: 'name-unknown' })

@@ -18,7 +18,7 @@ export async function detachFromHere(
     system,
     file,
     { ...given, gang, submitter: submitterOf(system) },
-    { readScript, prepare: (program) => prepareOutput(system, program, given.items !== undefined) },
+    { readScript, prepare: (program) => prepareOutput(system, program, given) },
   )
 }
 

@@ -134,6 +134,9 @@ export function processesOf(
       if (!isKeptService)
         Object.assign(env, (await import('../detached/pool/host-capacity.ts')).hiddenCardsFor(stateFolder, env))
       const joining = { ...spec, nodeArguments, env, baseEnv, isKilledAtOnce: isKeptService }
+      const { executable: terms } = spec
+      if (terms?.slurm !== undefined)
+        return await (await import('../detached/slurm/start-job.ts')).startJob(joining, terms, terms.slurm, events)
       if (!isConfinedProgram) return await childProcesses.start(joining, events)
       return await startWithSyncRelay(new ContentFolder(stateFolder, engine.systemId).path, joining, events)
     },

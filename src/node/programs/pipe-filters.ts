@@ -6,6 +6,9 @@ import { readlinkSync } from 'node:fs'
 import process from 'node:process'
 import { attempt } from '../../base/thrown.ts'
 
+/** A named pipe counts only with this suffix, since a look at its kind could wait for a mount. */
+export const filterPipeSuffix = '.cardumen-pipe'
+
 interface Descendant {
   readonly pid: number
   readonly parentPid: number
@@ -25,5 +28,5 @@ export function drainFilters(processes: readonly Descendant[], inputInode: numbe
 
 function isFilter(pid: number, inputInode: number | undefined): boolean {
   const input = attempt(() => readlinkSync(`/proc/${pid}/fd/0`)) ?? ''
-  return input.startsWith('pipe:') && input !== `pipe:[${inputInode}]`
+  return input.endsWith(filterPipeSuffix) || (input.startsWith('pipe:') && input !== `pipe:[${inputInode}]`)
 }

@@ -18,6 +18,7 @@ import type { Member } from '../../kernel/member.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
 import {
   type ChildProcess,
+  type ExecutableTerms,
   mountsOf,
   type Processes,
   type ProcessEvents,
@@ -366,7 +367,24 @@ function placedIn(view: FilesView, folder: SystemFolder, spec: ProcessSpec): Pro
   const env = Object.fromEntries(Object.entries(spec.env).map(([name, value]) => [name, moved(value)]))
   // A folder of the system stands for the submitter's, unless that is another one which it has sent.
   if (submitFolderVariable in env && spec.submitter?.folder === undefined) env[submitFolderVariable] = workingFolder
-  return { ...spec, namespace, workingFolder, args: spec.args.map(moved), env: { ...env, PWD: workingFolder } }
+  const executable = spec.executable && { executable: withJobPaths(spec.executable, moved) }
+  return {
+    ...spec,
+    ...executable,
+    namespace,
+    workingFolder,
+    args: spec.args.map(moved),
+    env: { ...env, PWD: workingFolder },
+  }
+}
+
+function withJobPaths(terms: ExecutableTerms, moved: (path: string) => string): ExecutableTerms {
+  const { slurm } = terms
+  if (slurm === undefined) return terms
+  const [input, output, error, folder] = [slurm.input, slurm.output, slurm.error, slurm.folder].map(
+    (path) => path && moved(path),
+  )
+  return { ...terms, slurm: { ...slurm, input, output, error, folder } }
 }
 
 async function withExecutable(view: FilesView, folder: SystemFolder, spec: ProcessSpec): Promise<ProcessSpec> {

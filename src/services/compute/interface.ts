@@ -29,11 +29,13 @@ import {
   supervisorCommand,
   supervisorTag,
 } from '../../platform/processes.ts'
+import type { SlurmJob } from '../../platform/slurm-job.ts'
 import { projectKinds } from '../../platform/project.ts'
 import { defineService } from '../../kernel/service.ts'
 import {
   anyCapability,
   bytes,
+  checked,
   finiteNumber,
   listOf,
   objectOf,
@@ -233,6 +235,7 @@ const exec = {
       supervisor: optional(text(256)),
       stopTimeoutMs: optional(wholeNumber(executableMsMax)),
       script: optional(objectOf({ word: count, argumentCount: count, bytes: bytes(inputBytesMax) })),
+      slurm: optional(checked('a job', (value): value is SlurmJob => 'givenNames' in Object(value))),
     }),
   }),
   output: objectOf({ process: capability, info: processInfo }),

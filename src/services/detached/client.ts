@@ -71,6 +71,7 @@ export interface DetachOptions extends ExecOptions {
   readonly retries?: number | undefined
   /** Makes it a sweep, whose `timeoutMs` applies to each item. */
   readonly items?: Items | undefined
+  readonly hasLineParts?: boolean | undefined
   readonly atOnce?: number | undefined
   readonly failuresMax?: number | undefined
   readonly output?: Program['output']
@@ -109,7 +110,7 @@ export async function detach(
   given: DetachOptions,
   { prepare, readScript }: DetachHooks = {},
 ): Promise<string> {
-  const { items, atOnce, failuresMax, after: wanted = [], ...single } = given
+  const { items, hasLineParts, atOnce, failuresMax, after: wanted = [], ...single } = given
   const { name, stopTimeoutMs, on, timeoutMs, retries, needs, gang, input, output, submitter, ...rest } = single
   const { member } = system.internals
   if (items !== undefined) checkSweep(items, name)
@@ -117,7 +118,7 @@ export async function detach(
   // The time of a wait does not count for the limit.
   const deadlineMs = (items ?? needs ?? after) === undefined ? timeoutMs : undefined
   const executables = await system.internals.executables()
-  const { open: env, secret } = divided(executables.variablesWith(rest.env))
+  const { open: env, secret } = divided(executables.variablesWith(rest.env, rest.slurm))
   const options = { ...rest, env, ...(deadlineMs === undefined && { timeoutMs }), capabilities: system.environment }
   const parts = (gang?.parts ?? []).map(async (part) => {
     const { origin } = await executables.portable(part.file, options)
@@ -157,7 +158,17 @@ export async function detach(
         deadlineMs,
       })
     const id = `sweep-${drawId(member)}`
-    const sweep: Sweep = { id, round: id, items, on, atOnce: atOnce ?? atOnceDefault, failuresMax, after, ...checked }
+    const sweep: Sweep = {
+      id,
+      round: id,
+      items,
+      hasLineParts,
+      on,
+      atOnce: atOnce ?? atOnceDefault,
+      failuresMax,
+      after,
+      ...checked,
+    }
     return await submit(system, 'sweep', [stored, sweep, newTally(countOf(items))], { key })
   })
 }
@@ -278,7 +289,7 @@ export async function resubmit(
     program.variables !== undefined && (kept === undefined || isPastKeeping(run.endedAtMs, member.clock.wallMs()))
   if (isErased) onErased?.()
   const variables = isErased
-    ? divided((await system.internals.executables()).variablesWith({})).secret
+    ? divided((await system.internals.executables()).variablesWith({}, ended.program.options.slurm)).secret
     : (kept?.variables ?? {})
   await submitStored(system, { key, program, variables, scripts, replaced: ended.program }, async (stored) => {
     if (sweep === undefined) {

@@ -125,7 +125,14 @@ async function runOnce(run: ProgramRun, program: Program, plan: Plan): Promise<P
   let outcome: Outcome | undefined
   let received: Command | undefined
   const followAs = async (within: ProgramRun, name: 'follow' | 'stop'): Promise<Outcomes> => {
-    const followed = { program, placed, commands: plan.commands, outcomes, deaths: plan.deaths, placedAtMs }
+    const followed = {
+      program: withRestart(program, plan),
+      placed,
+      commands: plan.commands,
+      outcomes,
+      deaths: plan.deaths,
+      placedAtMs,
+    }
     // An older journal has one outcome instead of a list.
     return [await within.builtInStep(name, (context) => follow(context, followed, name === 'stop'))].flat()
   }
@@ -144,6 +151,8 @@ async function runOnce(run: ProgramRun, program: Program, plan: Plan): Promise<P
   if (outcome.kind === 'changes-lost') throw new CardumenError('changes-lost', outcome.reason, { executed: 'yes' })
   const used = withStart(plan.used, program, Math.max(...outcomes.map((each) => each?.usage?.durationMs ?? 0)))
   if (received !== undefined) return planAfter({ ...plan, used }, received)
+  if (outcome.kind === 'interrupted' && program.options.slurm?.runsOnce === true)
+    await failForGood(run, `${outcome.reason} It does not start again, because its script has --no-requeue.`)
   if (outcome.kind === 'interrupted')
     return await unlessConvicted(run, {
       kind: 'run',
@@ -157,12 +166,23 @@ async function runOnce(run: ProgramRun, program: Program, plan: Plan): Promise<P
   return { ...plan, used, refusals: { ...plan.refusals, [refuser]: outcome.reason } }
 }
 
-async function unlessConvicted({ step, log }: ProgramRun, next: Plan): Promise<Plan> {
+/** A script for Slurm tells by this variable whether it should resume. Its value is 1 for every restart. */
+function withRestart(program: Program, { isResumed, isRetry }: Plan): Program {
+  const { slurm } = program.options
+  if (slurm === undefined || (isResumed ?? isRetry) !== true) return program
+  const variables = { ...slurm.variables, SLURM_RESTART_COUNT: '1' }
+  return { ...program, options: { ...program.options, slurm: { ...slurm, variables } } }
+}
+
+async function unlessConvicted(run: ProgramRun, next: Plan): Promise<Plan> {
   const conviction = next.deaths && convictionOf(next.deaths)
-  if (conviction === undefined) return next
+  return conviction === undefined ? next : await failForGood(run, conviction)
+}
+
+async function failForGood({ step, log }: ProgramRun, reason: string): Promise<never> {
   await step.pointOfNoReturn()
-  log.remark('error', conviction)
-  throw new CardumenError('process-failed', conviction, { executed: 'yes' })
+  log.remark('error', reason)
+  throw new CardumenError('process-failed', reason, { executed: 'yes' })
 }
 
 /** Waits in the queue. A command ends the wait, and gives the next plan. */

@@ -17,7 +17,7 @@ import { areMet, awaitDependencies } from './after.ts'
 import { type ProgramContext, ProgramRun, type RunLog, type Served } from './program-run.ts'
 import { countHosts, failingHostsOf, type ItemHosts } from './failing-hosts.ts'
 import { type Program, type Status, type Sweep, sweepRetentionMs, workName } from './interface.ts'
-import { itemName, withItem } from './items.ts'
+import { itemName, lineOf, linePlaceholder, withItem } from './items.ts'
 import { checkBuilt } from './later-executable.ts'
 import { type Detached, findDetached, itemRunsOf, nameInUse } from './inspect.ts'
 import { totalTime } from './reserved-time.ts'
@@ -104,8 +104,9 @@ async function advance(context: ProgramContext, program: Program, plan: Sweep, b
     const leaving = signalSource()
     waits.add(leaving)
     try {
-      const options = withItem(program.options, plan.items, number)
-      const end = await runItem(system, name, { ...program, options, round: plan.round }, plan, leaving.signal)
+      const options = withItem(program.options, plan.items, number, plan.hasLineParts)
+      const line = plan.hasLineParts && program.output?.match(linePlaceholder) && { line: lineOf(plan.items, number) }
+      const end = await runItem(system, name, { ...program, ...line, options, round: plan.round }, plan, leaving.signal)
       logEnd(log, name, end)
       countEnd(tally, number, end.exitCode ?? 1)
       tally.hosts ??= []

@@ -37,7 +37,7 @@ export {
   supervisorName,
   type Where,
 } from '../pool/interface.ts'
-export { countOf, itemName, type Items, itemVariable, withItem } from './items.ts'
+export { countOf, itemName, type Items, itemVariable, lineOf, linePlaceholder, partOfItem, withItem } from './items.ts'
 export type { Launch, LaunchExit, Launches, LaunchesRequest, MpiHost, MpiRole } from './mpi-launches.ts'
 export { type ReservedTime, totalTime, withStart } from './reserved-time.ts'
 
@@ -58,6 +58,8 @@ export interface Program extends PoolProgram {
   readonly input?: Capability | undefined
   /** The pattern of the file that gets its whole output. */
   readonly output?: string | undefined
+  /** Set for an item whose `output` has a part of its line. */
+  readonly line?: string
   /** Whether its supervisors store all that it prints. Unset in older rows, and for `--output /dev/null`. */
   readonly keepsOutput?: true
   /**
@@ -108,6 +110,8 @@ export interface Sweep {
   /** Each `cardumen retry` begins a new round. */
   readonly round: string
   readonly items: Items
+  /** Whether `{.}` and the like are placeholders. Unset in older rows, and for `--literal`. */
+  readonly hasLineParts?: boolean | undefined
   /** The most items that are submitted and have not ended. There are never more than the hosts have room for. */
   readonly atOnce: number
   readonly on: string | undefined

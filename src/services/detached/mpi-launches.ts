@@ -9,7 +9,7 @@ export interface MpiHost {
   readonly networkAddress: string
   /** The rank that runs all of this host's processes. */
   readonly rank: number
-  /** How many ranks are reserved here. */
+  /** How many processes have room here. */
   readonly ranks: number
 }
 

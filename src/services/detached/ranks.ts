@@ -1,7 +1,10 @@
 /** What each rank of a program runs, and how their outcomes add up. A program that is not a gang has one rank. */
 import { exitCodeFor } from '../../platform/exit-codes.ts'
+import { tasksOfRank } from '../../platform/slurm-job.ts'
 import type { Reservation } from '../pool/client.ts'
 import { type Outcome, type Program, reservationVariable } from './interface.ts'
+
+type Share = Reservation['shares'][number]
 
 /** By rank. Undefined for a rank that has not ended. */
 export type Outcomes = readonly (Outcome | undefined)[]
@@ -25,10 +28,19 @@ function mpiRank(program: Program, reservation: Reservation, rank: number): Prog
   const { memoryMegabytesMax: megabytes } = plain.options
   const options = { ...plain.options, memoryMegabytesMax: megabytes && megabytes * local.length }
   // The output of all processes comes through mpiexec.
-  if (rank > 0) return { ...plain, options, output: undefined, mpiRole: { kind: 'shell', rank, launcher: first } }
+  if (rank > 0)
+    return {
+      ...plain,
+      options: { ...options, slurm: undefined },
+      output: undefined,
+      mpiRole: { kind: 'shell', rank, launcher: first },
+    }
+  const { slurm } = options
+  const slotsOf = (share: Share): number => (slurm ? tasksOfRank(slurm, shares.indexOf(share), shares.length) : 1)
   const hosts = shares.flatMap((share, at) => {
     const { host: name, networkAddress } = share
-    return sharesOn(name)[0] === share ? { name, networkAddress, rank: at, ranks: sharesOn(name).length } : []
+    const ranks = sharesOn(name).reduce((sum, each) => sum + slotsOf(each), 0)
+    return sharesOn(name)[0] === share ? { name, networkAddress, rank: at, ranks } : []
   })
   // The command runs once, so `{}` in it is not a rank.
   const args = program.gang?.parts[0]?.args ?? []

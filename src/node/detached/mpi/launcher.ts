@@ -31,6 +31,8 @@ export class Launcher {
       throw error
     }
     this.variables = {
+      // The submitter may have the variables of a real Slurm job.
+      HYDRA_RMK: 'user',
       HYDRA_HOST_FILE: hostFile,
       HYDRA_LAUNCHER: 'rsh',
       HYDRA_LAUNCHER_EXEC: script,

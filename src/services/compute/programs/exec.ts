@@ -73,8 +73,11 @@ export class Executables {
   }
 
   /** The variables of a program that this process submits. */
-  variablesWith(given: ExecOptions['env']): Record<string, string> {
-    return this.#caller.client.variablesWith(given)
+  variablesWith(given: ExecOptions['env'] = {}, job?: ExecOptions['slurm']): Record<string, string> {
+    const all = this.#caller.client.variablesWith(given)
+    const names = job?.exportedNames
+    if (names === undefined) return all
+    return Object.fromEntries(Object.entries(all).filter(([name]) => name in given || names.includes(name)))
   }
 
   async portable(file: string, options: PortableExec['options']): Promise<PortableExec> {
@@ -179,6 +182,7 @@ async function exec(
     timeoutMs,
     memoryMegabytesMax,
     ...(terminal && { terminal }),
+    ...(options.slurm && { slurm: options.slurm }),
     ...supervision,
     ...(origin.script &&
       scriptBytes && { script: { word: origin.script.word, argumentCount: args.length, bytes: scriptBytes } }),

@@ -18,6 +18,7 @@ import {
   type SignalName,
   type TerminalSize,
 } from '../../../platform/processes.ts'
+import type { SlurmJob } from '../../../platform/slurm-job.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import { defaultTimeoutMs } from '../../../kernel/calls/calls.ts'
 import type { Client } from '../../../kernel/service.ts'
@@ -436,6 +437,8 @@ export interface ExecOptions
   readonly workingFolder?: string | undefined
   /** @internal `workingFolder` is the caller's current folder, which nobody has named. */
   readonly isFolderImplied?: boolean | undefined
+  /** @internal Set if it was written for Slurm. */
+  readonly slurm?: SlurmJob | undefined
   /** Gives it a terminal of this size. All its output then arrives in `stdout`. */
   readonly terminal?: TerminalSize | undefined
   /** Its share of the processors when they are busy. Default `normal`. */
