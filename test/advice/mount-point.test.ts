@@ -1,6 +1,7 @@
 /** The default path and a clean-up of /tmp among real accounts. Each machine of the lab has a /tmp of its own. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import type { Finding } from '../../src/admin/finding.ts'
 import { shellWord } from '../../src/os/command-word.ts'
 import { furtherVariant } from '../support/effort.ts'
 import { AdviceLab, mountPoint, needsLab } from './lab.ts'
@@ -12,6 +13,11 @@ describe('a mount point among colleagues', furtherVariant.skip === false ? needs
   before(() => lab.start())
   after(() => lab[Symbol.asyncDispose]())
 
+  async function advice(): Promise<string | undefined> {
+    const findings = JSON.parse((await lab.follow('cardumen doctor --json', 'person')).stdout) as Finding[]
+    return findings.find(({ check }) => check === 'mount point')?.next
+  }
+
   it("protects the homes from a person who has none, and keeps that person's stored paths", async () => {
     const ana = lab.as('person')
     await ana.run(`cardumen shell --mount-point default -c 'echo kept >file; ln -s "$PWD/file" stored'`)
@@ -21,9 +27,15 @@ describe('a mount point among colleagues', furtherVariant.skip === false ? needs
     }
   })
 
-  it('keeps stored paths when it is chosen later, and a clean-up harms no one', async () => {
+  it("is chosen by doctor's words instead of one in /tmp, and a clean-up then harms no one", async () => {
     const ana = lab.as('person')
-    await ana.run(`cardumen shell --mount-point ${mountPoint} -c true`)
+    await ana.run('cardumen shell --mount-point /tmp/files -c true')
+    const [create = '', choose = ''] = [...((await advice()) ?? '').matchAll(/"(.+?)"/g)].map(([, words = '']) =>
+      words.replace('/shared', mountPoint),
+    )
+    assert.equal(create, `sudo mkdir ${mountPoint}`)
+    await ana.run(choose)
+    assert.equal(await advice(), undefined)
     for (const words of ['shell -c', 'exec --in / --on a sh -c', 'exec --in / --on b sh -c']) {
       assert.doesNotMatch(
         (await lab.follow(`cardumen ${words} 'test -s ${mountPoint}/stored'`, 'person')).output,

@@ -1,5 +1,8 @@
 /** What commands that destroy may reach from inside a mounted home. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Command } from 'commander'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
@@ -30,10 +33,16 @@ describe('a command that destroys', slow, () => {
   after(() => sandbox[Symbol.asyncDispose]())
 
   async function assertVerdicts(shown: Pick<SystemFolder, 'path' | 'rootDigest'>, rows: readonly Row[]): Promise<void> {
-    const mount = { ...shown, mountPoint: '/shown', mountedPath: '/', stateFolder: system.stateFolder }
+    // A local folder stands for the mount.
+    const mountPoint = `${sandbox.folder}/shown`
+    mkdirSync(mountPoint, { recursive: true })
+    writeFileSync(`${mountPoint}/notes`, '')
+    await using queue = createServer().listen(`${mountPoint}/jobs`)
+    await once(queue, 'listening')
+    const mount = { ...shown, mountPoint, mountedPath: '/', stateFolder: system.stateFolder }
     for (const [command, given, expected] of rows) {
       const options = { ...locationAt(system.stateFolder), command: 'rm', program: new Command() }
-      const verdict = await checkReach(command, reachesOf(command, given), mount, options).then(
+      const verdict = await checkReach(reachesOf(command, given), mount, options).then(
         () => 'runs',
         (error: unknown) => (isCardumenError(error, 'option-invalid') ? 'refused' : error),
       )
@@ -41,7 +50,7 @@ describe('a command that destroys', slow, () => {
     }
   }
 
-  it('is refused in "mount --root" if it leaves that folder', async () => {
+  it('is refused in "mount --root" if its path has two meanings, or it purges outside', async () => {
     const rootDigest = rootDigestOf((await system.files.stat('/home/ana')).capability)
     await assertVerdicts({ path: '/', rootDigest }, [
       ['undelete', { purge: true, path: '/' }, 'refused'],
@@ -54,12 +63,15 @@ describe('a command that destroys', slow, () => {
       ['rm', { path: ['/home/ana/notes', '/notes'] }, 'refused'],
       ['rm', { path: ['/*'] }, 'refused'],
       ['work queues', { empty: true, path: '/jobs' }, 'refused'],
-      ['rm', { path: ['/data'] }, 'refused'],
+      ['rm', { path: ['/no*'] }, 'refused'],
+      ['rm', { path: ['/job-*'] }, 'runs'],
+      ['work queues', { empty: true, path: '/notes' }, 'runs'],
+      ['rm', { path: ['/data'] }, 'runs'],
       ['rm', { path: ['/home/ana/*'] }, 'runs'],
       ['mv', { from: '/notes', to: ['/home/ana'] }, 'refused'],
       ['put', { file: '/elsewhere/notes', path: ['/'] }, 'refused'],
       ['put', { file: 'new', path: ['/'] }, 'runs'],
-      ['work discard', {}, 'refused'],
+      ['work runs', { cancel: true }, 'runs'],
     ])
   })
 

@@ -2,9 +2,11 @@
  * Keeps a command that destroys from reaching more than it names, if its working folder is in a mount of the files.
  *
  * A mount changes the root of no other process. So in the folder of `mount --root /home/ana`, the path `/notes` has two
- * meanings: the mount's, which the person sees, and the system's, on which the command would act. Such a command is refused.
+ * meanings: the mount's, which the person sees, and the system's, on which the command would act. If the mount has
+ * something at that path, the command is refused. A purge always is, since what it deletes cannot be seen.
  */
-import { posix } from 'node:path'
+import { lstat, readdir } from 'node:fs/promises'
+import { join, posix } from 'node:path'
 import { usageError } from '../../admin/errors.ts'
 import { pathsTo } from '../../admin/path-text.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
@@ -29,19 +31,14 @@ const onAbsent = recoverWith(
 
 /** @throws CardumenError `option-invalid`. */
 export async function checkReach(
-  command: string,
   reaches: readonly Reach[],
   mount: SystemFolder,
   options: StandardOptions,
 ): Promise<void> {
   if (!(await isOwnSystem(mount, stateFolderOf(options)))) return
   for (const reach of reaches) if (reach.kind === 'history') refuseRelative(reach.path, mount)
-  if (mount.rootDigest === undefined) return
-  if (reaches.some(({ kind }) => kind === 'system'))
-    throw usageError(
-      `"${command}" acts on the whole system, not only on the folder that --root has chosen.`,
-      'Leave this mount or shell first.',
-    )
+  // A command for the whole system names no path, and must also work where the system cannot be joined.
+  if (mount.rootDigest === undefined || reaches.some(({ kind }) => kind === 'system')) return
   await using system = await joinExisting(options)
   const hasOtherRoot = mount.rootDigest !== rootDigestOf(system.directory.capability)
   for (const reach of reaches)
@@ -72,6 +69,7 @@ async function refuseOutside(
   reach: Extract<Reach, { path: string }>,
   { mountPoint, rootDigest }: SystemFolder,
 ): Promise<void> {
+  if (reach.kind !== 'history' && !(await hasTwin(reach, mountPoint))) return
   const path = posix.resolve('/', reach.path)
   const stat = (each: string): Promise<Stat | undefined> => system.files.withoutHashing().stat(each).catch(onAbsent)
   for (const folder of pathsTo(path)) {
@@ -83,6 +81,19 @@ async function refuseOutside(
     oneLine(`${mountPoint} shows one folder of the system, but this command takes ${path} from the system's root.`),
     'Give the whole path, such as /home/NAME/…, or use "cardumen shell --root". If you do mean that path, leave this folder first.',
   )
+}
+
+/** Whether the path could also mean something in the mount. */
+async function hasTwin({ kind, path }: Extract<Reach, { path: string }>, mountPoint: string): Promise<boolean> {
+  const given = posix.resolve('/', path)
+  const plain = kind === 'path' ? given.replace(/\/[^/]*[*?[{].*$/s, '') : given
+  const twin = join(mountPoint, plain)
+  const found = await lstat(twin).catch(() => undefined)
+  // A mount shows such an object as a socket.
+  if (kind === 'object') return found?.isSocket() === true
+  if (found === undefined || plain === given) return found !== undefined
+  const start = given.slice(plain.length + 1).replace(/[*?[{\\].*$/s, '').normalize()
+  return (await readdir(twin).catch(() => [])).some((name) => name.normalize().startsWith(start))
 }
 
 type Stat = Awaited<ReturnType<System['files']['stat']>>
