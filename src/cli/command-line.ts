@@ -278,8 +278,7 @@ async function checkWhatItReaches(command: Command, options: StandardOptions): P
   const reaches = reachesOf(name, { ...options, ...Object.fromEntries(operands) })
   refuseEmptyOptions({ ...options }, reaches.length > 0)
   const mount = reaches.length === 0 ? undefined : mountAround()
-  if (mount !== undefined)
-    await (await import('./shell/destructive-reach.ts')).checkReach(reaches, mount, options)
+  if (mount !== undefined) await (await import('./shell/destructive-reach.ts')).checkReach(reaches, mount, options)
 }
 
 /** In `cardumen shell --root`, the root also holds in a local folder. */

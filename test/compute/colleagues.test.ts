@@ -146,6 +146,18 @@ describe('colleagues on one host', () => {
     }
   })
 
+  it('a file whose folder is gone stays in its home', slowWithFuse, async () => {
+    useHomes('shared/home')
+    await system.files.put('/home/ben/keys/id', 'first', { parents: true })
+    const script = 'exec 3<>~/keys/id; touch opened; until [ -e removed ]; do sleep 0.1; done; echo secret >&3'
+    const ending = sandbox.run(['exec', 'sh', '-c', script], { env: { CARDUMEN_PERSON: 'ben' } })
+    await until(() => existsSync(`${sandbox.folder}/opened`), 'the program has opened the file')
+    await system.files.remove('/home/ben/keys', { recursive: true })
+    writeFileSync(`${sandbox.folder}/removed`, '')
+    const { stderr } = await ending
+    assert.equal(await system.files.text(/\/home\/ben\/id\.conflict-\w+/.exec(stderr)?.[0] ?? stderr), 'secret\n')
+  })
+
   for (const name of ['.history', 'results'])
     it(`a conflict on ~/${name} ${name === 'results' ? 'fails the program' : 'only warns'}`, slowWithFuse, async () => {
       useHomes('shared/home')

@@ -92,7 +92,10 @@ async function hasTwin({ kind, path }: Extract<Reach, { path: string }>, mountPo
   // A mount shows such an object as a socket.
   if (kind === 'object') return found?.isSocket() === true
   if (found === undefined || plain === given) return found !== undefined
-  const start = given.slice(plain.length + 1).replace(/[*?[{\\].*$/s, '').normalize()
+  const start = given
+    .slice(plain.length + 1)
+    .replace(/[*?[{\\].*$/s, '')
+    .normalize()
   return (await readdir(twin).catch(() => [])).some((name) => name.normalize().startsWith(start))
 }
 

@@ -3,6 +3,7 @@ import { posix } from 'node:path'
 import { ok, type Result, warn } from '../../admin/finding.ts'
 import { someOf } from '../../admin/units.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
+import { defaultHomesPath, defaultMountPoint, isJoined, localHomesName } from '../../node/local/host-settings.ts'
 import { shellWord } from '../../os/command-word.ts'
 import { folderNameOf, personName } from '../../os/user-name.ts'
 import { detachedWork, type HostReview, type Inheritance } from '../../platform/processes.ts'
@@ -65,7 +66,9 @@ export async function checkHomes(system: System): Promise<Result | undefined> {
   if (places.size === 1)
     return ok(`each person has one ${places.has(undefined) ? 'on each host' : 'in the shared files'}`)
   const each = reviews.map(({ host, homes, sharedPath }) => `${host} has ${homes} (${sharedPath ? 'shared' : 'local'})`)
-  return warn(`the hosts keep the homes in different places: ${someOf(each)}`, next)
+  const unable = reviews.flatMap(({ host, homes }) => (homes?.endsWith(`/${localHomesName}`) ? host : []))
+  const advice = `Give ${someOf(unable)} FUSE and user namespaces, and restart the members there.`
+  return warn(`the hosts keep the homes in different places: ${someOf(each)}`, unable.length > 0 ? advice : next)
 }
 
 /** Only the account that runs a host's daemons gets the command: it would make a host of anyone else's account. */
@@ -73,7 +76,12 @@ async function homesAdvice(system: System, reviews: readonly HostReview[]): Prom
   const { startsMembers } = await import('./earlier-start.ts')
   if (!startsMembers(system.stateFolder))
     return "Ask those who run the hosts' daemons to set --multi-user on each, with the same folder and this release."
-  const [folder, other] = new Set(reviews.flatMap(({ homes }) => homes ?? []))
+  const folders = new Set(reviews.flatMap(({ homes }) => homes ?? []))
+  const isDefault = (folder: string): boolean =>
+    folder === defaultMountPoint() + defaultHomesPath || folder.endsWith(`/${localHomesName}`)
+  if (isJoined(system.stateFolder) && folders.values().every(isDefault))
+    return 'Run "cardumen up --multi-user default" on each host.'
+  const [folder, other] = folders
   const word = folder === undefined || other !== undefined ? 'FOLDER' : shellWord(folder)
   return `Run "cardumen up --multi-user ${word}" on each host, with the same folder and this release.`
 }

@@ -24,7 +24,6 @@ import type { JoinOptions, RoleOptions } from './join-options.ts'
 import { hostEnvironment, hostVariables, processesOf } from './host-environment.ts'
 import { type JoinSettings, joinSettingsOf } from './join-settings.ts'
 import { joinMember, platformOf } from './member-platform.ts'
-import { capabilitiesFor } from './persons-root.ts'
 import { borrowOrOpen, openEngine } from './open-engine.ts'
 
 /** Late enough not to delay the first calls. */
@@ -96,9 +95,11 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
       Wiring,
       workers: workerThreadsOf(owner),
       capabilities: settings.capabilities,
-      ...(options.capabilities === undefined && {
-        chooseCapabilities: (joined) => capabilitiesFor(joined, folder, options.viewer, settings.capabilities),
-      }),
+      ...(options.capabilities === undefined &&
+        (options.viewer ?? settings.capabilities) !== undefined && {
+          chooseCapabilities: async (joined) =>
+            (await import('./persons-root.ts')).capabilitiesFor(joined, folder, options.viewer, settings.capabilities),
+        }),
       followsRoot,
       copy,
       release: settings.release,

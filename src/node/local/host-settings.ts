@@ -13,6 +13,8 @@ type HostSetting = (typeof hostSettings)[number]
 
 /** Where a pool keeps the homes in the shared files, unless `--multi-user` names another folder. */
 export const defaultHomesPath = '/home'
+/** Where a host that cannot mount keeps them instead: beside its state folder, so that they outlast `host leave`. */
+export const localHomesName = 'local-homes'
 
 /**
  * Where shells and programs see the files, unless `--mount-point` names another folder. It is the same for all accounts,

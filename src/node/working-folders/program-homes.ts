@@ -10,7 +10,15 @@ import { fileNameOf } from '../../services/files/inspect.ts'
 import { homeViewOf } from '../../services/naming/directory/client.ts'
 import { rootObject } from '../../services/naming/directory/interface.ts'
 import { isConfined } from '../local/bundle-variables.ts'
-import { defaultHomesPath, type Homes, homesOf, hostSetting, isJoined, mountPointOf } from '../local/host-settings.ts'
+import {
+  defaultHomesPath,
+  type Homes,
+  homesOf,
+  hostSetting,
+  isJoined,
+  localHomesName,
+  mountPointOf,
+} from '../local/host-settings.ts'
 
 /** Undefined if the program is to get the home of this host's account. */
 export async function homesFor(
@@ -46,7 +54,6 @@ async function homesAt(stateFolder: string, sharedPath: string): Promise<Homes> 
   return { folder: join(mountPointOf(stateFolder), sharedPath), sharedPath }
 }
 
-/** Beside the state folder, so that they outlast `host leave`. */
 function localHomes(stateFolder: string): Homes {
-  return { folder: join(dirname(stateFolder), 'local-homes'), sharedPath: undefined }
+  return { folder: join(dirname(stateFolder), localHomesName), sharedPath: undefined }
 }

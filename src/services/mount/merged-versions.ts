@@ -11,7 +11,9 @@ import { CardumenError, isCardumenError, recoverWith } from '../../base/cardumen
 import { chunksOf } from '../../base/chunks.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { Assembly, conflictNameOf, type Part, recordConflict, type SeenFile } from '../files/client.ts'
+import { fileNameOf } from '../files/inspect.ts'
 import { type FileStat, permissionsOf, pieceBytesMax } from '../files/interface.ts'
+import { homeViewOf } from '../naming/directory/client.ts'
 import type { System } from '../system.ts'
 import { attemptOver, versionWith } from './attempts.ts'
 import { type Changes, endOf } from './unsaved-changes.ts'
@@ -19,6 +21,12 @@ import { Commits, type Draft, filesAtOnce } from './commits.ts'
 import { changeStepMs, detach, type FileInode, type FolderInode, type Inodes, isSameFile } from './inodes.ts'
 import { isExtensionOf, isSameLineage, lineageAfter, lineageOf, shortHashOf } from './version-lineage.ts'
 import type { Spool } from './spool.ts'
+
+/** Where a conflict goes whose folder is gone. */
+interface Refuge {
+  readonly folder: FolderInode
+  readonly path: string
+}
 
 const reasons = {
   clash: 'Another writer has changed or removed it.',
@@ -201,12 +209,9 @@ export class Versions {
     return true
   }
 
-  /** The conflict lies beside the file, or in the root if its folder is gone. Only owners and this mount's column can read it. */
-  async #storeConflict(
-    file: FileInode,
-    reason: keyof typeof reasons,
-    folder = file.parent as FolderInode,
-  ): Promise<Outcome> {
+  /** The conflict lies beside the file, unless its folder is gone. Only owners and this mount's column can read it. */
+  async #storeConflict(file: FileInode, reason: keyof typeof reasons, refuge?: Refuge): Promise<Outcome> {
+    const folder = refuge?.folder ?? (file.parent as FolderInode)
     const changes = file.changes[0] as Changes
     const { root } = this.#inodes
     const { stamp, path: original } = changes.facts
@@ -221,12 +226,16 @@ export class Versions {
       stored = await folder.stored.files.put(name, source, { ...options, masksMax: [] })
     } catch (error) {
       if (folder === root || !isCardumenError(error, 'object-unknown')) throw error
-      return await this.#storeConflict(file, reason, root)
+      return await this.#storeConflict(
+        file,
+        reason,
+        (refuge ? undefined : await this.#homeAround(original)) ?? { folder: root, path: '' },
+      )
     } finally {
       this.#inodes.names.onChanged(folder, name)
       folder.stored.times.onChanged()
     }
-    const path = `${folder === root ? '' : original.slice(0, original.lastIndexOf('/'))}/${name}`
+    const path = `${refuge?.path ?? (folder === root ? '' : original.slice(0, original.lastIndexOf('/')))}/${name}`
     const why = reasons[reason]
     await recordConflict(this.#system.internals.member, {
       original,
@@ -238,6 +247,16 @@ export class Versions {
     file.parent = folder
     file.name = name
     return { stored, isMerged: isCollected, conflict: { path, why } }
+  }
+
+  /** Everyone sees the root, so a file of a home must not go there. */
+  async #homeAround(original: string): Promise<Refuge | undefined> {
+    const { root } = this.#inodes
+    const [names] = homeViewOf(root.stored.capability)
+    const path = names && `/${names.map(fileNameOf).join('/')}`
+    if (path === undefined || !original.startsWith(`${path}/`)) return undefined
+    const home = await root.stored.files.stat(path).catch(recoverWith(undefined, 'name-unknown', 'object-unknown'))
+    return home?.kind === 'folder' ? { folder: this.#inodes.folderWith(home.capability), path } : undefined
   }
 
   #contentsOf(
