@@ -3,6 +3,7 @@ import { delimiter } from 'node:path'
 import process from 'node:process'
 import { programIdVariable } from '../platform/processes.ts'
 import { jobPidVariable } from '../platform/slurm-job.ts'
+import { loginFileVariable } from './host-login.ts'
 import { cachesByVariable, isHostVariable } from './host-variables.ts'
 import { ownLocale } from './inherited-state.ts'
 import { accountHomeVariable } from './user-name.ts'
@@ -20,7 +21,7 @@ const addedByNpm = /^(?:npm_config_.*|npm_(?:node_)?execpath|INIT_CWD)$/
 /** All that make sense on another host, with PATH and the locale. */
 export function portableVariables(): [name: string, value: string][] {
   return Object.entries(process.env).flatMap<[string, string]>(([name, value = '']) =>
-    isHostVariable(name) || isDerived(name) ? [] : [[name, value]],
+    isHostVariable(name) || isDerived(name) || isPasswordOfSystem(name) ? [] : [[name, value]],
   )
 }
 
@@ -28,6 +29,13 @@ export function portableVariables(): [name: string, value: string][] {
 export function submittedVariables(): Record<string, string> {
   const locale = ownLocale()
   return Object.fromEntries(portableVariables().filter(([name]) => name.toUpperCase() !== 'PATH' && !(name in locale)))
+}
+
+/** PGPASSWORD is that of the system's own database if its URL has none, and no host has given this process a login. */
+function isPasswordOfSystem(name: string): boolean {
+  if (name !== 'PGPASSWORD' || loginFileVariable in process.env) return false
+  const url = process.env['CARDUMEN_ENGINE']?.trim() ?? ''
+  return /^postgres/i.test(url) && !/\/\/[^:/@]*:[^?]+@|[?&]password=[^&]/.test(url)
 }
 
 /** Whether npm or a host has set the variable for this process. The next program gets its own value. */

@@ -46,7 +46,8 @@ describe('a submitted program', needsPostgres.skip === false ? slow : needsPostg
   it("gets its submitter's variables and no secret of its host, on every route", async () => {
     const save = 'env > $0'
     writeFileSync(`${box.folder}/save.mjs`, `(await import('node:child_process')).execSync('env > module')`)
-    const env = { RUN: 'two' }
+    const PGPASSWORD = decodeURIComponent(new URL(url).password)
+    const env = { RUN: 'two', PGPASSWORD, CARDUMEN_ENGINE: Object.assign(new URL(url), { password: '' }).href }
     await as(env, 'exec sh -c', save, 'attached')
     await as(env, 'run save.mjs')
     await as(env, 'exec -d --name sweep -n 1 sh -c', save, 'item')
