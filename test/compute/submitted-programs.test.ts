@@ -63,6 +63,11 @@ describe('a submitted program', needsPostgres.skip === false ? slow : needsPostg
     assert.equal(await storedText(), '')
   })
 
+  it("does not work in the home of its host's account instead of its person's", async () => {
+    const fromHome = { HOME: box.folder, CARDUMEN_HOME: `${box.folder}/laptop`, CARDUMEN_HOST_NAME: 'laptop' }
+    assert.match(await as(fromHome, 'exec pwd'), /no\s+home\s+of\s+ana/)
+  })
+
   it("reaches its system, whatever its submitter's variables say about another database", async () => {
     const listing = await as({}, `exec -e PGPASSWORD=other -e PGSSLMODE=verify-full node ${main} ls /`)
     assert.equal(listing, await as({}, 'ls /'))

@@ -44,6 +44,11 @@ export async function usualHomes(stateFolder: string): Promise<Homes | undefined
   return isJoined(stateFolder) ? await homesAt(stateFolder, defaultHomesPath) : undefined
 }
 
+/** Whether the home of this host's account counts as that person's: it is theirs, or the host has turned homes off. */
+export function sharesAccountHome(stateFolder: string, person: string): boolean {
+  return [userName(), personName()].includes(person) || hostSetting(stateFolder, 'multi-user') === 'off'
+}
+
 function hasDefaultHomes(stateFolder: string): boolean {
   return process.platform !== 'win32' && hostSetting(stateFolder, 'multi-user') === undefined
 }

@@ -30,7 +30,7 @@ import { differencesOf, launcherOf, localeVariablesOf } from '../programs/inheri
 import { isConfinedModule } from '../programs/child-processes.ts'
 import { programIdOf } from '../programs/program-id.ts'
 import { startOwning } from '../programs/start-owning.ts'
-import { homesFor, usualHomes } from './program-homes.ts'
+import { homesFor, sharesAccountHome, usualHomes } from './program-homes.ts'
 import { scratchFolder } from './scratch-folder.ts'
 
 const foldersInHome = {
@@ -73,6 +73,7 @@ export async function startForPerson(
   const { fileInHome, args } = spec
   const command = fileInHome && { module: 'file:///bin/sh', args: ['-c', 'exec "$0" "$@"', fileInHome, ...args] }
   if (homes === undefined) {
+    if (spec.isInHome === true && !sharesAccountHome(stateFolder, submitter.person)) throw lacksHome(submitter.person)
     const workingFolder = spec.isInHome === true ? accountHome() : spec.workingFolder
     return await start(
       { ...spec, ...command, env: { ...locale, ...own(workingFolder) }, launcher, workingFolder },
@@ -82,6 +83,7 @@ export async function startForPerson(
 
   const cores = given['CARDUMEN_CORES']
   const home = await prepared(() => homeOf(stateFolder, homes, folderNameOf(submitter.person), spec))
+  if (spec.isInHome === true && home.folder === undefined) throw lacksHome(submitter.person)
   const scratch = await prepared(scratchFolder)
   const variables = {
     ...locale,
@@ -95,7 +97,7 @@ export async function startForPerson(
     () => scratch.remove(),
     events,
     (ownEvents) => {
-      const workingFolder = spec.isInHome === true ? (home.folder ?? scratch.path) : spec.workingFolder
+      const workingFolder = spec.isInHome === true ? home.folder : spec.workingFolder
       const { sharedHome } = home
       return start(
         { ...spec, ...command, env: { ...variables, ...own(workingFolder) }, launcher, workingFolder, sharedHome },
@@ -127,6 +129,11 @@ async function homeOf(stateFolder: string, homes: Homes, name: string, spec: Pro
     sharedHome: join(homes.sharedPath, name),
     variables: { XDG_CACHE_HOME: cache, ...Object.fromEntries(others) },
   }
+}
+
+/** Neither the home of this host's account nor a scratch folder may stand for the submitter's. */
+function lacksHome(person: string): CardumenError {
+  return new CardumenError('process-failed', `the program would have no home of ${person} to work in`)
 }
 
 /** XDG_RUNTIME_DIR stays the host's, since it locates the sockets of members. */
