@@ -39,7 +39,7 @@ export interface SlurmJob {
 }
 
 /** Tells one process of a job from the others. */
-export interface JobPlace {
+export interface JobPosition {
   /** The number of its item, from 1. */
   readonly item: number | undefined
   readonly rank: number
@@ -80,7 +80,7 @@ export function tasksOfRank({ tasks }: SlurmJob, rank: number, ranks: number): n
 }
 
 /** Replaces `%j`, `%4a` and the like, as sbatch does. */
-export function filledPattern(pattern: string, job: SlurmJob, { item, rank, host, node }: JobPlace): string {
+export function filledPattern(pattern: string, job: SlurmJob, { item, rank, host, node }: JobPosition): string {
   return pattern.replaceAll(filePatternMark, (_, width: string, letter: string) => {
     const index = (): number => (item === undefined ? noArrayIndex : (indicesOf(job)[item - 1] ?? item))
     const id = job.id + (item ?? 0)

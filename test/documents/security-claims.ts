@@ -407,6 +407,17 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
       'passes on what it has, and nothing else, to what it starts',
     ],
   },
+  'A program gets neither the secrets of the shell that started its host': {
+    'test/compute/submitted-programs.test.ts': [
+      "gets its submitter's variables and no secret of its host, on every route",
+    ],
+  },
+  'Commands show the variables of a detached program only to its person': {
+    'test/compute/submitted-programs.test.ts': [
+      'keeps its variables from colleagues and backups, and for a retry of seven days',
+    ],
+    'test/console/programs.test.ts': ['shows its variables to its person on request'],
+  },
   'Members that are asked about their programs do not reveal the capabilities of those programs': {
     'test/naming/resources/environment.test.ts': ['is not shown with its capabilities to callers that ask about it'],
   },

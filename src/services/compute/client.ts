@@ -27,7 +27,7 @@ import { capabilitySet } from '../naming/environment.ts'
 import { ExpectedVersion } from './jobs/expected-version.ts'
 import { allocations, Allocator } from './jobs/allocator.ts'
 import { Process } from './interface.ts'
-import { placesOf } from './programs/places.ts'
+import { locationsOf } from './programs/project-locations.ts'
 import { Joins } from './programs/awaited-exits.ts'
 import { isFailureOfSending, ModuleSender, notSent, receiveTimeoutMs } from './jobs/module-sender.ts'
 import { type CallPlan, type CallSites, type Interruptions, type Refusals, RemoteCall } from './jobs/remote-call.ts'
@@ -213,7 +213,7 @@ export class RunClient implements CallSites {
       project.host !== this.hostOf(site) && {
         expected: {
           module: project.locationOf(url),
-          places: placesOf(project, undefined, workingFolder),
+          places: locationsOf(project, undefined, workingFolder),
           files: project.versionOf(url).files,
         },
       }

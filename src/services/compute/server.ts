@@ -33,7 +33,7 @@ import { type BundleThreads, jobLabel, Process, processesListedMax, Run, runName
 import { JobBatch, runOne } from './jobs/job-messages.ts'
 import { JobPool } from './jobs/job-pool.ts'
 import { errorOfFailure } from '../../platform/job-replies.ts'
-import { placesOnHost } from './programs/places.ts'
+import { locationsOnHost } from './programs/project-locations.ts'
 import { ProgramTable } from './programs/program-table.ts'
 import type { ProgramSpec, RunningProgram } from './programs/running-program.ts'
 import type { WorkingFolders } from './programs/system-folder.ts'
@@ -425,7 +425,7 @@ export class RunServer {
     if (difference !== undefined)
       throw moduleDiffers(`${spec.module} at ${this.#member.id}`, difference, project.host, 'no')
     if (spec.workingFolder === undefined || spec.systemFolder !== undefined) return { ...spec, module }
-    const { workingFolder = spec.workingFolder, isInHome, obstacle } = placesOnHost(expected.places, project)
+    const { workingFolder = spec.workingFolder, isInHome, obstacle } = locationsOnHost(expected.places, project)
     if (isInHome === true) return { ...spec, module, isInHome }
     const lack = obstacle ?? (await processes.obstacleOfFolder?.(workingFolder))
     if (lack === undefined) return { ...spec, module, workingFolder }
@@ -441,7 +441,7 @@ export class RunServer {
     const { processes, project } = this.#options
     if (processes.findExecutable === undefined)
       throw new CardumenError('process-failed', 'A simulated member has no executables.')
-    const here = placesOnHost(query.places, project)
+    const here = locationsOnHost(query.places, project)
     const isLocal = query.systemFolder === undefined
     const isInHome = isLocal && here.isInHome === true
     const workingFolder = isLocal && !isInHome ? (here.workingFolder ?? query.workingFolder ?? '/') : '/'

@@ -1,12 +1,12 @@
 /** The `SLURM_` variables of a program, which follow from its job and from what the pool has given it. */
 import { hostname } from 'node:os'
 import { submitFolderVariable } from '../../../platform/processes.ts'
-import { indicesOf, type JobPlace, type SlurmJob, tasksOfRank } from '../../../platform/slurm-job.ts'
+import { indicesOf, type JobPosition, type SlurmJob, tasksOfRank } from '../../../platform/slurm-job.ts'
 
 type Variables = Readonly<Record<string, string>>
 
 /** `env` has the variables of its item and its rank. */
-export function placeOf(job: SlurmJob, env: Variables): JobPlace {
+export function placeOf(job: SlurmJob, env: Variables): JobPosition {
   const rank = Number(env['CARDUMEN_RANK'] ?? 0)
   const hosts = hostsOf(env)
   const host = hosts[rank] ?? hostname()

@@ -23,7 +23,7 @@ import {
   pathCharactersMax,
 } from '../interface.ts'
 import type { RunService } from '../jobs/job-channel.ts'
-import { placesOf } from './places.ts'
+import { locationsOf } from './project-locations.ts'
 import { checkedSize, type ExecOptions, type PortableExec, type RemoteProgram } from './remote-program.ts'
 import { type Build, folderStartTimeoutMs } from './system-folder.ts'
 import { memoryMegabytesUseful, type JobServer } from '../jobs/job-servers.ts'
@@ -86,7 +86,7 @@ export class Executables {
     const found = await client.folderFor(file.includes('/') ? file : undefined, options)
     const folder = found && { ...found, ...(build && { isRecipe: true }) }
     const workingFolder = folder === undefined ? absoluteIn(project, options.workingFolder) : options.workingFolder
-    const places = placesOf(project, file, folder === undefined ? workingFolder : undefined)
+    const places = locationsOf(project, file, folder === undefined ? workingFolder : undefined)
     const isNamed = options.workingFolder !== undefined && options.isFolderImplied !== true && build === undefined
     return {
       file,

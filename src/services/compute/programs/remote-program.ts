@@ -30,7 +30,7 @@ import { fromUtf8, toUtf8 } from '../../../base/text.ts'
 import { type Asker, retryCall } from '../../../store/retry.ts'
 import type { BundleReference } from '../bundles/interface.ts'
 import { inputBytesMax, type Process, terminalSideMax } from '../interface.ts'
-import type { Places } from './places.ts'
+import type { ProjectLocations } from './project-locations.ts'
 
 export type ProcessClient = Client<(typeof Process)['operations']>
 /** What is known about a remote program, with its exit once it has ended. */
@@ -415,7 +415,7 @@ export interface PortableExec {
     /** Unset in older rows. */
     readonly submitter?: Submitter
     /** The paths in the caller's project, for other hosts. */
-    readonly places: Places | undefined
+    readonly places: ProjectLocations | undefined
     /** Set if the script of a detached program was stored: its position in the command, and that word. */
     readonly script?: { readonly word: number; readonly path: string } | undefined
   }

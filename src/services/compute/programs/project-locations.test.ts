@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Project } from '../../../platform/project.ts'
-import { placesOf, placesOnHost } from './places.ts'
+import { locationsOf, locationsOnHost } from './project-locations.ts'
 
 /** @param names - the Node projects on its machine, by their folders. */
 function startedIn(folder: string, names: Readonly<Record<string, string>> = {}): Project {
@@ -35,7 +35,7 @@ for (const [submitter, folder, expected] of [
 ] as const)
   it(`from ${submitter.folder}, ${folder} is ${[...new Set(expected)].join(' or ')}`, () => {
     const found = hosts.map((host) => {
-      const { workingFolder = folder, isInHome, obstacle } = placesOnHost(placesOf(submitter, 'rm', folder), host)
+      const { workingFolder = folder, isInHome, obstacle } = locationsOnHost(locationsOf(submitter, 'rm', folder), host)
       if (obstacle !== undefined) return 'refused'
       return isInHome === true ? 'home' : workingFolder
     })
@@ -43,7 +43,7 @@ for (const [submitter, folder, expected] of [
   })
 
 it('a program of an older row works where it was accepted', () => {
-  assert.deepEqual(placesOnHost({ workingFolder: './' }, hosts[0]), { isInHome: true })
-  assert.equal(placesOnHost({ workingFolder: './runs' }, hosts[2]).workingFolder, '/app/runs')
-  assert.deepEqual(placesOnHost({ workingFolder: './runs', namedIn: 'folder' }, hosts[2]), {})
+  assert.deepEqual(locationsOnHost({ workingFolder: './' }, hosts[0]), { isInHome: true })
+  assert.equal(locationsOnHost({ workingFolder: './runs' }, hosts[2]).workingFolder, '/app/runs')
+  assert.deepEqual(locationsOnHost({ workingFolder: './runs', namedIn: 'folder' }, hosts[2]), {})
 })

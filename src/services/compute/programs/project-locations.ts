@@ -8,7 +8,7 @@
 import type { Project, ProjectKind } from '../../../platform/project.ts'
 
 /** The paths of a program relative to its submitter's project or home. It is stored with a detached program. */
-export interface Places {
+export interface ProjectLocations {
   readonly file?: string | undefined
   readonly workingFolder?: string | undefined
   /** Older rows have neither this nor `isHome`, and were accepted for any host's project. */
@@ -20,7 +20,7 @@ export interface Places {
 }
 
 /** What is unset stays as the submitter has given it. */
-export interface PlacesOnHost {
+export interface LocationsOnHost {
   readonly file?: string | undefined
   readonly workingFolder?: string | undefined
   readonly isInHome?: boolean
@@ -29,11 +29,11 @@ export interface PlacesOnHost {
 }
 
 /** Undefined if the paths mean themselves on every host. */
-export function placesOf(
+export function locationsOf(
   project: Project | undefined,
   file: string | undefined,
   workingFolder: string | undefined,
-): Places | undefined {
+): ProjectLocations | undefined {
   // A process that starts in `/` takes that for its project, but /bin/sh is not a file of a project.
   if (project?.host === undefined || project.folder === '/') return undefined
   const { folder } = project
@@ -45,7 +45,7 @@ export function placesOf(
 }
 
 /** @param own - the project in which this host was started. */
-export function placesOnHost(places: Places | undefined, own: Project | undefined): PlacesOnHost {
+export function locationsOnHost(places: ProjectLocations | undefined, own: Project | undefined): LocationsOnHost {
   if (places === undefined || own === undefined) return {}
   const { file, workingFolder, project, isHome } = places
   const inOwn = { file: file && own.pathOf(file), workingFolder: workingFolder && own.pathOf(workingFolder) }
