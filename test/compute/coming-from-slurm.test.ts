@@ -162,6 +162,20 @@ describe('coming from Slurm', slow, () => {
       },
     )
 
+  for (const [line, code] of [
+    ['--requeue', 0],
+    ['--no-requeue', 1],
+  ] as const)
+    it(`a script with ${line} exits with ${code} after its host was down`, async () => {
+      const script = `#SBATCH ${line}\n[ -z "$SLURM_RESTART_COUNT" ] || exit 0; echo ready; sleep 600`
+      writeFileSync(`${box.folder}/again.sh`, script)
+      const name = await cardumen('exec -d sh again.sh')
+      await eventually(() => prints(/ready/)(`logs ${name}`))
+      await cardumen('down')
+      await cardumen('up --members 1')
+      await cardumen(`wait ${name}`, code)
+    })
+
   it("the items of a sweep get the parts of their lines, also in their files' names", async () => {
     writeFileSync(`${box.folder}/sounds`, 'a/b.wav\nc.wav\n')
     await finished('exec -d --lines sounds --output /sounds/{/.}-%a echo {.}.flac {//} {#}')

@@ -8,10 +8,12 @@ import { join, type System } from '../../src/cardumen.ts'
 import { findDetached } from '../../src/services/detached/inspect.ts'
 import { ended } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
+import { onlyIf } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { slowWithFuse } from '../support/fuse.ts'
 import { assertFails, type Machine, Machines } from './enrolment/fixtures/machines.ts'
 
+const hasMpich = existsSync('/usr/bin/mpiexec.hydra')
 /** Notes each start and SIGTERM in a file, and then dies of the signal. */
 const noting = `trap 'echo "-$HOST" >> notes; trap - TERM; kill $$' TERM
 echo "+$HOST" >> notes; echo "$$ is ready"; while :; do sleep 600 & wait; done`
@@ -107,6 +109,17 @@ describe('a detached program', slowWithEtcd.skip === false ? slowWithFuse : slow
     await a.output(['kill', 'moved'])
     assert.equal(await notesOf('moved'), `+b -b +c -c +b -b +${host} -${host}`)
     await b.output(['drain', '--undo'])
+  })
+
+  it('runs the tasks of a script for Slurm on its nodes', onlyIf(hasMpich, 'with MPICH'), async () => {
+    const script = `#SBATCH --nodes=2 --ntasks=3 --output=tasks
+      cd / # The host without FUSE has the folder at another path.
+      srun sh -c 'echo $SLURM_PROCID $SLURM_NODEID $SLURM_LOCALID' | sort
+      srun -N1 -n1 -w \${SLURM_JOB_NODELIST#*,} printenv SLURM_NODEID`
+    await system.files.put('/nodes/job.sh', script, { parents: true })
+    await a.output(['exec', '-d', '--name', 'nodes', '--in', '/nodes', 'bash', '-eo', 'pipefail', 'job.sh'])
+    assert.equal((await a.run(['wait', 'nodes'])).code, 0, await a.output(['logs', 'nodes']))
+    assert.equal(await system.files.text('/nodes/tasks'), '0 0 0\n1 0 1\n2 1 0\n1\n')
   })
 
   it('runs as a gang on several hosts, which starts again as a whole when one leaves', async () => {

@@ -63,7 +63,8 @@ export async function namedScripts(
 /** Passes over interpreters, their options, and the assignments of `env`. */
 function mainPathOf({ file, args }: Command): string {
   const isPrefix = (word: string): boolean => runner.test(basename(word)) || /^-|^\w+=|^[\d.]+[smhd]?$/.test(word)
-  const script = runner.test(basename(file)) ? args.find((word) => !isPrefix(word)) : undefined
+  const isOperand = (word: string, at: number): boolean => !isPrefix(word) && !/^-\w*o$/.test(args[at - 1] ?? '')
+  const script = runner.test(basename(file)) ? args.find(isOperand) : undefined
   return script === undefined ? (pathOf(file)[0] ?? file) : withTilde(script)
 }
 

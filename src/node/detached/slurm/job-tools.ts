@@ -31,9 +31,12 @@ exec "$@"`
 
 /** Options that take a value, and only tune how the job's own cores are used. */
 const tuning =
-  '-[AJKmp]|--account|--cpu[-_]bind|--distribution|--gpu-bind|--gpus*|--gres|--hint|--job-name|--mem*|--mpi|--partition|--threads-per-core'
+  '-[AJKmp]|--accel-bind|--account|--cpu[-_]bind|--distribution|--gpu-bind|--gpus*|--gres|--hint|--job-name|--jobid|--mem*|--mpi|--ntasks-per-core|--ntasks-per-socket|--partition|--threads-per-core'
 
-/** Several tasks start through `mpiexec` if there is one, so that those of an MPI program form one job. */
+/**
+ * Several tasks start through `mpiexec` if there is one, so that those of an MPI program form one job. A task gets no
+ * `SLURM_STEP_ID` or `SLURM_STEP_NUM_TASKS`, by which MPI would take it for one that Slurm has started.
+ */
 const srun = `${head}
 tasks= nodes= per_node= hosts= label= output= error=
 while :; do
@@ -71,7 +74,7 @@ elif [ -n "$nodes" ] && [ "$nodes" != "$SLURM_NNODES" ]; then hosts=$(echo "$SLU
 if [ -z "$tasks" ] && [ -n "$per_node$hosts" ]; then tasks=$((\${nodes:-$SLURM_NNODES} * \${per_node:-1})); fi
 tasks=\${tasks:-$SLURM_NTASKS}
 [ -z "$nodes" ] || per_node=\${per_node:-$(((tasks + nodes - 1) / nodes))}
-export SLURM_NTASKS=$tasks SLURM_NPROCS=$tasks SLURM_STEP_NUM_TASKS=$tasks
+export SLURM_NTASKS=$tasks SLURM_NPROCS=$tasks
 task='${task}'
 if [ "$tasks" = 1 ] && [ "\${hosts:-$SLURMD_NODENAME}" = "$SLURMD_NODENAME" ]; then exec sh -c "$task" 0 "$@"; fi
 case $(mpiexec --version 2>/dev/null) in
