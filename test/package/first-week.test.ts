@@ -24,11 +24,10 @@ const blockOf = (start: string): string =>
   guide.split(/```(?:sh)?\n/).find((text) => text.startsWith(start)) ?? assert.fail(start)
 const tutorial = readFileSync(`${root}/docs/tutorials/three-machines.md`, 'utf8')
 
-/** The line with which this prompt joins in the tutorial, with another database. This lab also chooses its folders. */
+/** The line with which this prompt joins in the tutorial, with another database. */
 function joinLineOf(prompt: string): string {
   const line = tutorial.split('\n').find((each) => each.startsWith(`${prompt}$ cardumen join`)) ?? assert.fail(prompt)
-  const homes = prompt.includes('@') ? '' : ' --multi-user /srv/shared/home'
-  return `${line.slice(line.indexOf('cardumen')).replace(/postgres:\S+/, databaseUrl)} --mount-point /srv/shared${homes}`
+  return line.slice(line.indexOf('cardumen')).replace(/postgres:\S+/, databaseUrl)
 }
 
 /** Makes the study in the current folder. */
@@ -65,7 +64,6 @@ describe("a lab's first week", needs(), () => {
     cpSync(`${root}/test/package/fixtures/week`, `${installed}/week`, { recursive: true })
     writeFileSync(`${installed}/week/submit.sh`, blockOf('name='))
     await lab.start(installed, machines)
-    await everywhere('mkdir /srv/shared')
     await lab.login('root', 'c').run(`mount --bind /dev/null ${tqdm}/std.py`)
     ana = lab.login('ana', 'a')
     ben = lab.login('ben', 'b')
@@ -96,6 +94,7 @@ describe("a lab's first week", needs(), () => {
     )
     await on(ben, 'b', 'rm -r ~/results')
     assert.equal(await on(ana, 'c', 'cat ~/results/by; stat -c %a ~/results/by'), 'ana\n600\n')
+    assert.equal(await on(ben, 'c', 'ls ~/..; cardumen ls /home'), 'ben\nben/\n')
     const makeTool = (text: string): string => `printf '#!/bin/sh\\necho ${text} $1\\n' >~/tool; chmod +x ~/tool`
     await Promise.all([lab.login('cardumen', 'c').run(makeTool('account')), on(ana, 'b', makeTool('own'))])
     assert.equal(await ana.run('cardumen exec --on c ./tool runs'), 'own runs\n')
@@ -141,7 +140,7 @@ describe("a lab's first week", needs(), () => {
       ${eachItem('cat out/$item')}`,
     )
     assert.ok(printed === (await alone(eachItem('venv/bin/python3 primes.py $item'))), printed.slice(-500))
-    const logs = await ana.run(eachItem('cardumen logs primes/$item'))
+    const logs = await ana.run(eachItem('cardumen logs ben:primes/$item'))
     assert.match(logs, /No module named/)
     assert.match(logs, /16\/16/)
   })
@@ -155,7 +154,7 @@ describe("a lab's first week", needs(), () => {
       ana.run(`${gang} ${line} >&2; ${awaited('sum')}; cardumen cat /study/sums.txt`)
     const expected = await alone('mpiexec -n 3 ./sum')
     assert.equal(await outputOf('./sum'), expected)
-    const places = machines.map((machine) => `${machine} /srv/shared/home/ana it's set\n`).join('')
+    const places = machines.map((machine) => `${machine} /mnt/cardumen-files/home/ana it's set\n`).join('')
     assert.equal(await outputOf(`--mpi sh -c ${script}`), expected + places)
     if (isThorough) await assert.rejects(outputOf('mpiexec ./sum crash'), /sum has failed/)
   })

@@ -1,5 +1,4 @@
 /** `cardumen logs`: what a run, a kept service, or all kept services have printed. */
-import { nameOfRun } from '../../admin/problems/program-problems.ts'
 import { usageError } from '../../admin/errors.ts'
 import { checkedPath, isPath, lastName } from '../../admin/path-text.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
@@ -65,6 +64,7 @@ export const logsCommand = defineCommand({
 })
 
 async function noteFailedRuns(system: System): Promise<void> {
+  const { nameOfRun } = await import('../../admin/problems/program-problems.ts')
   let count = 0
   for await (const { key } of system.runs.list({ state: 'failed' })) {
     if (++count > failedRunsNamedMax) return note('More runs have failed: cardumen work runs --state failed')

@@ -6,7 +6,6 @@ import { homesOf } from '../../node/local/host-settings.ts'
 import { isHostFolder, stateFolderOf } from '../../node/local/state-folder.ts'
 import type { MountOptions } from '../../node/mount/mount.ts'
 import { rootDigestOf } from '../../node/working-folders/find-in-mount.ts'
-import { homeViewOf } from '../../services/naming/directory/client.ts'
 import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { joinAs, joinExisting } from '../shell/joined.ts'
@@ -42,6 +41,7 @@ export async function chosenRoot(options: StandardOptions, given: string | undef
 async function personsRoot(options: StandardOptions): Promise<MountOptions> {
   const stateFolder = stateFolderOf(options)
   if (!isHostFolder(stateFolder) && homesOf(stateFolder)?.sharedPath === undefined) return {}
+  const { homeViewOf } = await import('../../services/naming/directory/client.ts')
   await using system = await joinAs(options)
   if (options.everyone !== true && homeViewOf(system.directory.capability).length === 0) return {}
   return { env: { [capabilitiesVariable]: capabilitiesText(system.environment) } }
