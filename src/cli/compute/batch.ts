@@ -31,7 +31,7 @@ export const waitCommand = defineCommand({
     'that of the first program that has failed; for a sweep, that of the failed item with the lowest number. 124 at the time limit, and 143 after "cardumen kill".',
   async run(options, names: readonly string[]) {
     await using system = await joinExisting(options)
-    for (const name of names) await namedProgram(system, name)
+    for (const name of names) await namedProgram(system, name, 'read')
     let firstFailure = 0
     for (const name of names) {
       const code = await waitFor(system, name)
@@ -62,7 +62,7 @@ export const retryCommand = defineCommand({
   async run(options, name: string) {
     const { resubmit } = await import('../../services/detached/client.ts')
     await using system = await joinExisting(options)
-    const before = await namedProgram(system, name)
+    const before = await namedProgram(system, name, 'change')
     if (!before.hasEnded)
       throw new CardumenError('run-exists', stateText(before), { hint: 'Wait for its end, or kill it first.' })
     if (before.state === 'done') {
@@ -81,7 +81,7 @@ export const retryCommand = defineCommand({
       },
     )
     if (options.wait) return await waitFor(system, name)
-    print(stateText(await namedProgram(system, name)))
+    print(stateText(await namedProgram(system, name, 'read')))
     return exitCode.ok
   },
 })
@@ -98,7 +98,7 @@ async function waitFor(system: System, name: string): Promise<number> {
 
 async function untilEnded(system: System, name: string): Promise<Detached> {
   const { declareWait, findStuckWaits, withStuckReason } = await import('../../node/detached/stuck-waits.ts')
-  const { name: key } = await namedProgram(system, name)
+  const { name: key } = await namedProgram(system, name, 'read')
   await using _wait = await declareWait(system, key)
   let result: Promise<unknown> | undefined
   let now: Detached | undefined
@@ -112,7 +112,7 @@ async function untilEnded(system: System, name: string): Promise<Detached> {
       .catch(() => undefined)
     const mayHaveEnded = await settlesWithin(clock, progressMs, result)
     const look = async (before: Detached | undefined): Promise<Detached> =>
-      (before && (await withProgress(system, before))) ?? (await namedProgram(system, name))
+      (before && (await withProgress(system, before))) ?? (await namedProgram(system, name, 'read'))
     now = await look(mayHaveEnded ? undefined : now).catch(recoverWith(undefined, ...anyOutage))
     if (now?.hasEnded) return now
     const shown = now && withStuckReason(now, await findStuckWaits(system).catch(recoverWith([], ...anyOutage)))

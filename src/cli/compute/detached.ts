@@ -11,6 +11,7 @@ import type { Detached } from '../../services/detached/inspect.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import { personName } from '../../os/user-name.ts'
 import { isWorkPaused } from '../../services/members/work-pause.ts'
+import type { NameUse } from '../../services/detached/client.ts'
 import type { System } from '../../services/system.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -173,22 +174,22 @@ function reported(detached: Detached, isAsWanted: boolean): number {
 }
 
 /** @param name - as this person calls it. The result has its key. */
-export async function namedProgram(system: System, name: string): Promise<Detached> {
+export async function namedProgram(system: System, name: string, use: NameUse): Promise<Detached> {
   const { unknownProgram } = await import('../../services/detached/inspect.ts')
-  const found = await ownProgram(system, name)
+  const found = await ownProgram(system, name, use)
   if (found === undefined) throw unknownProgram(`No detached program is named "${name}".`)
   return found
 }
 
 /** Like `namedProgram`, for a name that may be that of something else. */
-export async function ownProgram(system: System, name: string): Promise<Detached | undefined> {
+export async function ownProgram(system: System, name: string, use: NameUse): Promise<Detached | undefined> {
   const { programNamed } = await import('../../services/detached/client.ts')
-  return await programNamed(system, name, personName())
+  return await programNamed(system, name, personName(), use)
 }
 
 async function liveProgram(system: System, name: string): Promise<Detached> {
   const { unknownProgram } = await import('../../services/detached/inspect.ts')
-  const found = await namedProgram(system, name)
+  const found = await namedProgram(system, name, 'change')
   if (found.hasEnded) throw unknownProgram(stateText(found))
   if (found.program.heldFor !== undefined)
     throw usageError(`${name} is attached to a command, so it cannot start again.`, '"cardumen kill" ends it.')

@@ -146,7 +146,7 @@ export const execCommand = defineCommand({
         ...(options.after ?? []).map((each) => ({ name: each, acceptsFailure: false })),
         ...(options.afterAny ?? []).map((each) => ({ name: each, acceptsFailure: true })),
       ]
-      for (const each of after) each.name = (await ownProgram(system, each.name))?.name ?? each.name
+      for (const each of after) each.name = (await ownProgram(system, each.name, 'read'))?.name ?? each.name
       const submission = {
         ...common,
         args,

@@ -71,7 +71,7 @@ export const psCommand = defineCommand({
 async function detachedToShow(system: System, name: string | undefined, withEnded: boolean): Promise<Detached[]> {
   const { listDetached, listItems } = await import('../../services/detached/inspect.ts')
   if (name !== undefined) {
-    const named = await namedProgram(system, name)
+    const named = await namedProgram(system, name, 'read')
     const items = named.sweep && (await listItems(system, named.sweep, ({ state }) => withEnded || state !== 'done'))
     return [named, ...(items ?? [])]
   }
@@ -186,7 +186,7 @@ export const killCommand = defineCommand({
 async function signalProgram(system: System, wanted: string, name: SignalName): Promise<string> {
   const { untilDetached } = await import('../../services/detached/client.ts')
   const { listItems } = await import('../../services/detached/inspect.ts')
-  const detached = await ownProgram(system, wanted)
+  const detached = await ownProgram(system, wanted, 'change')
   if (detached === undefined || detached.hasEnded)
     return await signalProcess(system, await chosenProcess(system, wanted, detached), name)
   if (detached.program.gang?.isSliced === true && (name === 'SIGSTOP' || name === 'SIGCONT'))

@@ -51,7 +51,7 @@ export const logsCommand = defineCommand({
       return await printServiceLog(services, checkedPath(name), options)
     }
     try {
-      const run = runs.get((await ownProgram(system, name))?.name ?? name)
+      const run = runs.get((await ownProgram(system, name, 'read'))?.name ?? name)
       const { printKeptOutput } = await import('../compute/print-kept-output.ts')
       if (options.copy === undefined && (await printKeptOutput(system, run.key, options))) return
       if (options.copy === undefined) return await printLog(system, run, options)

@@ -43,7 +43,7 @@ import { type ScriptSource, withScripts } from './scripts.ts'
 import { newTally, type Tally, tallyForRetry } from './tally.ts'
 import { programs } from './detached-run.ts'
 
-export { nameFor, programNamed } from './program-names.ts'
+export { keyForName, nameFor, type NameUse, programNamed } from './program-names.ts'
 export { ErasedVariablesError, withSubmitted } from './submission-rows.ts'
 export type { ScriptSource } from './scripts.ts'
 export { programOfRank } from './ranks.ts'

@@ -9,18 +9,26 @@ import type { System } from '../system.ts'
 import { type Detached, findDetached } from './inspect.ts'
 import { personOf } from './interface.ts'
 
+/** Whether a command only looks at a program and waits for it, or may stop it or start it again. */
+export type NameUse = 'read' | 'change'
+
 /**
  * The program that this person means. Undefined if no program has the name.
  * @throws CardumenError `process-unknown` if only a colleague's has it.
  */
-export async function programNamed(system: System, name: string, person: string): Promise<Detached | undefined> {
+export async function programNamed(
+  system: System,
+  name: string,
+  person: string,
+  use: NameUse,
+): Promise<Detached | undefined> {
   const [prefixed, plain] = await Promise.all([findDetached(system, `${person}:${name}`), findDetached(system, name)])
   if (prefixed !== undefined && belongsTo(prefixed, person)) return prefixed
   if (plain !== undefined && nameFor(plain, person) === name) return plain
   const [, owner = '', rest] = /^(.+?):(.+)$/s.exec(name) ?? []
   const ofOwner = rest === undefined ? undefined : await findDetached(system, rest)
   if (ofOwner !== undefined && personOf(ofOwner.program) === owner) return ofOwner
-  if (plain === undefined) return undefined
+  if (plain === undefined || (use === 'read' && hasCommonName(plain))) return plain
   throw new CardumenError(
     'process-unknown',
     `You have no program named "${name}". ${personOf(plain.program)} has one.`,
@@ -50,4 +58,9 @@ export async function keyForName(system: System, name: string, person: string): 
 /** The oldest rows name no person. */
 function belongsTo({ program }: Detached, person: string): boolean {
   return [person, ''].includes(personOf(program))
+}
+
+/** An older row was submitted under a name that everyone shared, and colleagues may be waiting for it by that name. */
+function hasCommonName({ program }: Detached): boolean {
+  return program.keepsOutput === undefined && program.variables === undefined
 }

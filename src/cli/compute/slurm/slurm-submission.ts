@@ -6,15 +6,14 @@ import { usageError } from '../../../admin/errors.ts'
 import { jobVariables } from '../../../node/detached/slurm/job-variables.ts'
 import { personName } from '../../../os/user-name.ts'
 import { filePatternMark, type SlurmJob } from '../../../platform/slurm-job.ts'
-import { awaitSupervisors } from '../../../services/detached/client.ts'
-import { listDetached } from '../../../services/detached/inspect.ts'
+import { awaitSupervisors, keyForName } from '../../../services/detached/client.ts'
+import { findDetached, listDetached } from '../../../services/detached/inspect.ts'
 import { personOf } from '../../../services/detached/interface.ts'
 import { offersOf } from '../../../services/pool/client.ts'
 import type { System } from '../../../services/system.ts'
 import { note } from '../../shell/terminal.ts'
 import type { NamedScripts } from '../named-scripts.ts'
 import { callsCommand, literalHint, refuseUnsetVariables } from '../other-tools.ts'
-import { ownProgram } from '../detached.ts'
 import { type Directives, directivesOf, directiveWords, meaninglessOptions } from './sbatch-lines.ts'
 import { type Settings, translate } from './sbatch-settings.ts'
 
@@ -106,7 +105,9 @@ async function coresByHost(system: System): Promise<Map<string, number>> {
 async function freeName(system: System, wanted: string | undefined, id: number): Promise<string | undefined> {
   const name = wanted?.replaceAll(/[^\w.-]+/g, '-').replace(/^\W+/, '')
   if (name === undefined || name === '') return undefined
-  return (await ownProgram(system, name)) === undefined ? name : `${name}-${id}`
+  return (await findDetached(system, await keyForName(system, name, personName()))) === undefined
+    ? name
+    : `${name}-${id}`
 }
 
 async function namesakesOf(system: System, name: string): Promise<string[]> {
