@@ -326,6 +326,8 @@ class RealSite implements Site, AsyncDisposable {
     return {
       CARDUMEN_HOME: this.home,
       CARDUMEN_RELEASE: release,
+      // The submitter of the programs, whose names belong to her.
+      CARDUMEN_PERSON: 'ana',
       CARDUMEN_GRACE_MS: String(2 * closeMs),
       ...onPostgresOnly,
     }
