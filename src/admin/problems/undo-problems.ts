@@ -1,6 +1,5 @@
 /** The runs that owe an undo, as one problem for each function. */
 import { lastArgument, shellWord } from '../../os/command-word.ts'
-import { pageOfRuns, storedProblemOf, summariesOf, totalOf } from '../../services/durable/runs/read/inspect.ts'
 import type { OwedUndo } from '../../services/durable/run-types.ts'
 import type { System } from '../../services/system.ts'
 import { type Problem, problem } from './system-problem.ts'
@@ -15,6 +14,10 @@ export function skippedStepCommand(key: string, { step, occurrence }: OwedUndo):
 }
 
 export async function undoProblems(system: System): Promise<Problem[]> {
+  // Every command loads this file for the hint above.
+  const { pageOfRuns, storedProblemOf, summariesOf, totalOf } = await import(
+    '../../services/durable/runs/read/inspect.ts'
+  )
   const { engine } = system.internals.member
   const counts = await engine.runs.count({ flag: 'owing' }, ['functionName'], countedRunsMax)
   const isCut = totalOf(counts) === countedRunsMax
