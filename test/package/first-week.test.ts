@@ -198,6 +198,6 @@ describe("a lab's first week", needs(), () => {
     await everywhere('touch /tmp/continue-15')
     assert.equal(await drain.ended, 0, drain.output)
     const expected = await alone('python3 diary.py 1; cat diary-1')
-    assert.equal(await shared(ben, `${awaited('diary')}; cat diary-*`), expected.repeat(3))
+    assert.equal(await shared(ben, `${awaited('ana:diary')}; cat diary-*`), expected.repeat(3))
   })
 })
