@@ -162,6 +162,17 @@ describe('coming from Slurm', slow, () => {
       },
     )
 
+  for (const launcher of ['the installed mpiexec', 'no mpiexec'])
+    it(`each task of srun reads the whole input, with ${launcher}`, async () => {
+      writeFileSync(`${box.folder}/mpiexec`, '#!/bin/sh\n', { mode: 0o755 })
+      await batch([
+        '#SBATCH -n 2 -N 1 -t 0:20 -o counts',
+        launcher === 'no mpiexec' ? 'PATH=$PWD:$PATH' : '',
+        'srun wc -l; srun wc -l <samples.txt; seq 3 | srun wc -l',
+      ])
+      assert.equal(textOf('counts'), '0\n0\n2\n2\n3\n3\n')
+    })
+
   for (const [line, code] of [
     ['--requeue', 0],
     ['--no-requeue', 1],

@@ -16,7 +16,14 @@ refuse() {
 }
 `
 
-/** Runs in front of each task, on its host. */
+/** The most input that `srun` copies for its tasks. */
+const inputBytesMax = 2 ** 30
+
+/**
+ * Runs in front of each task, on its host. `mpiexec` gives its input only to the first task, and MPICH leaves the others
+ * waiting forever. They read the copy that `$1` names. Where it is missing their reads fail, so that no task takes its
+ * input for empty.
+ */
 const task = `SLURM_PROCID=\${PMI_RANK:-\${OMPI_COMM_WORLD_RANK:-$0}}
 SLURM_LOCALID=\${MPI_LOCALRANKID:-\${OMPI_COMM_WORLD_LOCAL_RANK:-$0}}
 if [ "$CARDUMEN_GANG_HOSTS" ]; then
@@ -27,6 +34,10 @@ if [ "$SLURM_GPUS_PER_TASK" ]; then
   first=$((SLURM_LOCALID * SLURM_GPUS_PER_TASK))
   CUDA_VISIBLE_DEVICES=$(echo "$CUDA_VISIBLE_DEVICES," | cut -d, -f$((first + 1))-$((first + SLURM_GPUS_PER_TASK)))
 fi
+if [ "$SLURM_PROCID" != 0 ]; then
+  if [ -r "$1" ]; then exec <"$1"; else exec 0>/dev/null; fi
+fi
+shift
 exec "$@"`
 
 /** Options that take a value, and only tune how the job's own cores are used. */
@@ -38,7 +49,7 @@ const tuning =
  * `SLURM_STEP_ID` or `SLURM_STEP_NUM_TASKS`, by which MPI would take it for one that Slurm has started.
  */
 const srun = `${head}
-tasks= nodes= per_node= hosts= label= output= error=
+job_tasks=$SLURM_NTASKS tasks= nodes= per_node= hosts= label= output= error=
 while :; do
   case $1 in --) shift; break ;; -*) option=$1; shift ;; *) break ;; esac
   value=
@@ -76,18 +87,27 @@ tasks=\${tasks:-$SLURM_NTASKS}
 [ -z "$nodes" ] || per_node=\${per_node:-$(((tasks + nodes - 1) / nodes))}
 export SLURM_NTASKS=$tasks SLURM_NPROCS=$tasks
 task='${task}'
-if [ "$tasks" = 1 ] && [ "\${hosts:-$SLURMD_NODENAME}" = "$SLURMD_NODENAME" ]; then exec sh -c "$task" 0 "$@"; fi
-case $(mpiexec --version 2>/dev/null) in
+if [ "$tasks" = 1 ] && [ "\${hosts:-$SLURMD_NODENAME}" = "$SLURMD_NODENAME" ]; then exec sh -c "$task" 0 /dev/stdin "$@"; fi
+input=$0.input.$$
+# A job with one task may be attached to a terminal, whose input does not end.
+if [ "$job_tasks" != 1 ] && [ "$tasks" != 1 ]; then
+  head -c ${inputBytesMax} >"$input" || refuse "srun cannot copy its input for the tasks."
+  [ "$(wc -c <"$input")" -lt ${inputBytesMax} ] || refuse "srun takes less than 1 GiB of input. Let the tasks open the file."
+  [ -s "$input" ] || { rm "$input"; input=/dev/null; }
+  exec <"$input"
+fi
+case $(mpiexec --version 2>/dev/null </dev/null) in
 *HYDRA*)
   if [ "$SLURM_NNODES" = 1 ]; then hosts= per_node=; fi
-  exec mpiexec -n "$tasks" \${hosts:+-hosts "$hosts"} \${per_node:+-ppn "$per_node"} \${label:+-prepend-pattern '%r: '} sh -c "$task" 0 "$@" ;;
-*Open*) [ "$SLURM_NNODES" != 1 ] || exec mpiexec -n "$tasks" --oversubscribe \${label:+--tag-output} sh -c "$task" 0 "$@" ;;
+  exec mpiexec -n "$tasks" \${hosts:+-hosts "$hosts"} \${per_node:+-ppn "$per_node"} \${label:+-prepend-pattern '%r: '} sh -c "$task" 0 "$input" "$@" ;;
+*Open*) [ "$SLURM_NNODES" != 1 ] || exec mpiexec -n "$tasks" --oversubscribe \${label:+--tag-output} sh -c "$task" 0 "$input" "$@" ;;
 esac
 [ "$SLURM_NNODES" = 1 ] || refuse "srun needs MPICH's mpiexec to start tasks on other hosts. Install it, or ask for one node."
 [ -z "$label" ] || refuse "srun needs mpiexec for --label. Remove that option."
 pids= code=0 number=0
+exec 3<&0
 while [ "$number" -lt "$tasks" ]; do
-  sh -c "$task" "$number" "$@" &
+  sh -c "$task" "$number" "$input" "$@" <&3 3<&- &
   pids="$pids $!" number=$((number + 1))
 done
 for pid in $pids; do wait "$pid" || code=$?; done
