@@ -42,6 +42,8 @@ export interface SlurmJob {
 export interface JobPosition {
   /** The number of its item, from 1. */
   readonly item: number | undefined
+  /** Set if the submitter has given SLURM_ARRAY_TASK_ID a value of its own. */
+  readonly givenIndex?: number | undefined
   readonly rank: number
   readonly host: string
   readonly node: number
@@ -80,9 +82,10 @@ export function tasksOfRank({ tasks }: SlurmJob, rank: number, ranks: number): n
 }
 
 /** Replaces `%j`, `%4a` and the like, as sbatch does. */
-export function filledPattern(pattern: string, job: SlurmJob, { item, rank, host, node }: JobPosition): string {
+export function filledPattern(pattern: string, job: SlurmJob, position: JobPosition): string {
+  const { item, givenIndex, rank, host, node } = position
   return pattern.replaceAll(filePatternMark, (_, width: string, letter: string) => {
-    const index = (): number => (item === undefined ? noArrayIndex : (indicesOf(job)[item - 1] ?? item))
+    const index = (): number => givenIndex ?? (item === undefined ? noArrayIndex : (indicesOf(job)[item - 1] ?? item))
     const id = job.id + (item ?? 0)
     const texts: Readonly<Record<string, string>> = { '%': '%', N: host, s: 'batch', u: job.user, x: job.name }
     const numbers: Readonly<Record<string, number>> = { A: job.id, J: id, j: id, n: node, t: rank }

@@ -130,6 +130,14 @@ describe('coming from Slurm', slow, () => {
     assert.equal(await cardumen('logs model/2 --raw'), '2 2\noh')
   })
 
+  it('an index that the command gives names the files of its item', async () => {
+    writeFileSync(`${box.folder}/some.sh`, '#SBATCH --array=0-9 -o some/%a\necho $SLURM_ARRAY_TASK_ID')
+    await finished('exec -d --lines indices.txt env SLURM_ARRAY_TASK_ID={} sh some.sh')
+    assert.deepEqual(readdirSync(`${box.folder}/some`).toSorted(), ['0', '4', '7'])
+    await finished('exec -d --lines indices.txt --output /some/%a env SLURM_ARRAY_TASK_ID={} sh some.sh')
+    assert.equal(await cardumen('cat /some/7'), '7')
+  })
+
   it('a script has its folder, input and variables, and is warned of its time limit', async () => {
     await batch([
       '#SBATCH -D logs -i ../samples.txt -o out -e err --export=NONE -t 1 --signal=B:USR1@58',

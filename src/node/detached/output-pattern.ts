@@ -24,9 +24,9 @@ interface ItemsOption {
 
 /** The path of the standard output, for a program that has the variables of its item or rank. */
 export function outputPathOf({ gang, line, options, origin }: Program, pattern: string): string {
-  const { env = {}, slurm } = options
+  const { args, env = {}, slurm } = options
   const number = env[gang === undefined ? itemVariable : 'CARDUMEN_RANK']
-  const filled = slurm === undefined ? pattern : filledPattern(pattern, slurm, placeOf(slurm, env))
+  const filled = slurm === undefined ? pattern : filledPattern(pattern, slurm, placeOf(slurm, env, args))
   const given = filled
     .replaceAll('{}', number ?? '{}')
     .replaceAll(linePlaceholder, (found) => (line === undefined ? found : partOfItem(found, line, Number(number))))

@@ -6,12 +6,20 @@ import { indicesOf, type JobPosition, type SlurmJob, tasksOfRank } from '../../.
 type Variables = Readonly<Record<string, string>>
 
 /** `env` has the variables of its item and its rank. */
-export function placeOf(job: SlurmJob, env: Variables): JobPosition {
+export function placeOf(job: SlurmJob, env: Variables, args: readonly string[] = []): JobPosition {
   const rank = Number(env['CARDUMEN_RANK'] ?? 0)
   const hosts = hostsOf(env)
   const host = hosts[rank] ?? hostname()
   const item = job.itemCount === undefined ? undefined : Number(env['CARDUMEN_ITEM'] ?? 1)
-  return { item, rank, host, node: [...new Set(hosts)].indexOf(host) }
+  return { item, givenIndex: givenIndexOf(job, env, args), rank, host, node: [...new Set(hosts)].indexOf(host) }
+}
+
+/** From `env SLURM_ARRAY_TASK_ID=7 ./job.sh`, or from `-e`. By its position, an item would overwrite the files of another index. */
+function givenIndexOf({ givenNames }: SlurmJob, env: Variables, args: readonly string[]): number | undefined {
+  const name = 'SLURM_ARRAY_TASK_ID'
+  const assigned = args.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1)
+  const text = assigned ?? (givenNames.includes(name) ? env[name] : undefined)
+  return /^\d{1,10}$/.test(text ?? '') ? Number(text) : undefined
 }
 
 /** The host of each rank. */

@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path'
 import { outsideRequests } from '../../../os/async-scope.ts'
 import { shellWord } from '../../../os/command-word.ts'
 import type { ChildProcess, ExecutableTerms, ProcessEvents, ProcessSpec } from '../../../platform/processes.ts'
-import { filledPattern, jobPidVariable, type SlurmJob } from '../../../platform/slurm-job.ts'
+import { filledPattern, jobPidVariable, type JobPosition, type SlurmJob } from '../../../platform/slurm-job.ts'
 import { scratchFolder } from '../../working-folders/scratch-folder.ts'
 import { filterPipeSuffix } from '../../programs/pipe-filters.ts'
 import { startExecutable } from '../../programs/start-executable.ts'
@@ -36,7 +36,13 @@ export async function startJob(
       ...(job.isRankTask === true && { CARDUMEN_RANK_IS_TASK: '1' }),
     }
     const args = spec.args.map((each) => (each === job.script ? resolve(spec.workingFolder ?? '.', each) : each))
-    const launcher = [...(spec.launcher ?? []), '/bin/sh', '-c', prologueOf(job, env, scratch.path), 'cardumen']
+    const launcher = [
+      ...(spec.launcher ?? []),
+      '/bin/sh',
+      '-c',
+      prologueOf(job, placeOf(job, env, args), scratch.path),
+      'cardumen',
+    ]
     const ownEvents: ProcessEvents = {
       onOutput: (stream, chunk) => events.onOutput(stream, chunk),
       onInputDrain: () => events.onInputDrain(),
@@ -87,8 +93,7 @@ function mpiVariables({ tasks, isRankTask }: SlurmJob, folder: string): Readonly
 }
 
 /** A `tee` writes each file, so that the program's kept output has the bytes too. It outlasts the signals that stop the job. */
-function prologueOf(job: SlurmJob, env: Readonly<Record<string, string>>, folder: string): string {
-  const place = placeOf(job, env)
+function prologueOf(job: SlurmJob, place: JobPosition, folder: string): string {
   const [input, output, error] = [job.input, job.output, job.error].map(
     (pattern) => pattern && shellWord(filledPattern(pattern, job, place)),
   )
