@@ -148,6 +148,11 @@ describe('coming from Slurm', slow, () => {
     assert.match(textOf('logs/err'), /module bash is taken to be/)
   })
 
+  it('a script that only calls sbatch is refused', async () => {
+    writeFileSync(`${box.folder}/launch.sh`, 'first=$(sbatch --parsable absent.sh)\necho "Submitted $first"')
+    await assert.rejects(cardumen('exec -d sh launch.sh'), /launch.sh calls sbatch/)
+  })
+
   it('a module that is missing ends the script at once', async () => {
     const name = await batch(['#SBATCH -o missing', 'module load absent/1.0', 'touch went-on'], 137)
     assert.match(await cardumen(`logs ${name} --raw`), /CARDUMEN_MODULES=installed/)

@@ -43,7 +43,7 @@ export async function slurmSubmission(
   const isForSlurm =
     lines.size > 0 ||
     /\bSLURMD?_[A-Z]/.test(code) ||
-    callsCommand(code, 'srun|module[ \\t]+(?:load|add)') ||
+    callsCommand(code, 'srun|sbatch|salloc|module[ \\t]+(?:load|add)') ||
     flags.output?.match(filePatternMark)?.some((mark) => mark !== '%%') === true
   if (!isForSlurm) return undefined
   if (callsCommand(code, 'sbatch|salloc'))
