@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { chmodSync, mkdirSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import process from 'node:process'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
 import { networkFileSystem } from '../../src/node/local/state-folder.ts'
@@ -94,4 +95,11 @@ describe('a state folder', () => {
       assert(stderr.includes(join(elsewhere, 'main')))
     }
   })
+})
+
+it('a command in a folder that was removed says so', onlyIf(process.platform === 'linux', 'on Linux'), async () => {
+  await using box = new Sandbox()
+  const { code, stderr } = await box.shell('mkdir gone; cd gone; rmdir ../gone; cardumen ls /')
+  assert.notEqual(code, 0)
+  assert.match(stderr, /The current folder was removed.*\n.*cd \//)
 })
