@@ -140,12 +140,21 @@ describe('coming from Slurm', slow, () => {
 
   it('a script has its folder, input and variables, and is warned of its time limit', async () => {
     await batch([
-      '#SBATCH -D logs -i ../samples.txt -o out -e err --export=NONE -t 1 --signal=B:USR1@58',
+      '#SBATCH -D logs -i ../samples.txt -o out -e err --export=NONE -t 1 --signal=B:USR1@54',
       'trap "echo warned; exit" USR1',
       'module load bash; cat; echo "model=$MODEL"; sleep 600 & wait',
     ])
     assert.equal(textOf('logs/out'), 'tuna\ncod\nmodel=\nwarned\n')
     assert.match(textOf('logs/err'), /module bash is taken to be/)
+  })
+
+  it("sbatch's variables win over a script's lines, or are refused", async () => {
+    writeFileSync(`${box.folder}/named.sh`, '#SBATCH -J by-line -o by-line\necho ran')
+    const submit = (env: Record<string, string>) => box.run(['exec', '-d', 'sh', 'named.sh'], { env })
+    assert.match((await submit({ SBATCH_WAIT: '1' })).stderr, /--wait=1" cannot be obeyed/)
+    await submit({ SBATCH_JOB_NAME: 'by-variable', SBATCH_OUTPUT: '%x.out' })
+    await cardumen('wait by-variable')
+    assert.equal(textOf('by-variable.out'), 'ran\n')
   })
 
   it('a script that only calls sbatch is refused', async () => {

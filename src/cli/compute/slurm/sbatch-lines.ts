@@ -50,6 +50,25 @@ const otherNames: Readonly<Record<string, string>> = {
   '--workdir': 'chdir',
 }
 
+/** The options that sbatch also reads from a variable with the option's name, such as SBATCH_JOB_NAME. */
+const fromVariables =
+  'account constraint cpus-per-gpu error exclusive export gpus gpus-per-node gpus-per-task gres input job-name mem-per-cpu mem-per-gpu no-requeue open-mode output partition qos requeue reservation signal wait'
+const optionsByVariable: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(
+    fromVariables.split(' ').map((name) => [`SBATCH_${name.toUpperCase().replaceAll('-', '_')}`, name]),
+  ),
+  SBATCH_ARRAY_INX: 'array',
+  SBATCH_MEM_PER_NODE: 'mem',
+  SBATCH_TIMELIMIT: 'time',
+}
+
+/** They follow the script's words, since Slurm lets them win. */
+export function variableWords(variables: NodeJS.ProcessEnv): string[] {
+  return Object.entries(optionsByVariable).flatMap(([variable, option]) =>
+    variables[variable] ? [`--${option}=${variables[variable]}`] : [],
+  )
+}
+
 /** The words of the lines before the first command. Slurm takes later ones for comments. */
 export function directiveWords(script: string): string[] {
   const lines = script.split('\n')

@@ -2,6 +2,7 @@
 import { randomInt } from 'node:crypto'
 import { hostname } from 'node:os'
 import { basename } from 'node:path'
+import process from 'node:process'
 import { usageError } from '../../../admin/errors.ts'
 import { jobVariables } from '../../../node/detached/slurm/job-variables.ts'
 import { personName } from '../../../os/user-name.ts'
@@ -14,7 +15,7 @@ import type { System } from '../../../services/system.ts'
 import { note } from '../../shell/terminal.ts'
 import type { NamedScripts } from '../named-scripts.ts'
 import { callsCommand, literalHint, refuseUnsetVariables } from '../other-tools.ts'
-import { type Directives, directivesOf, directiveWords, meaninglessOptions } from './sbatch-lines.ts'
+import { type Directives, directivesOf, directiveWords, meaninglessOptions, variableWords } from './sbatch-lines.ts'
 import { type Settings, translate } from './sbatch-settings.ts'
 
 /** An array of 100,000 items stays below 10^9. */
@@ -89,7 +90,7 @@ function directivesIn({ main, others }: NamedScripts, { detach }: Flags): Direct
       `The #SBATCH lines of ${inner.path} can be obeyed only if the command is that script. Submit it by itself.`,
       literalHint,
     )
-  const lines = directivesOf(words)
+  const lines = directivesOf(words.length === 0 ? [] : [...words, ...variableWords(process.env)])
   if (lines.size > 0 && detach !== true)
     throw usageError(`${main.path} has #SBATCH lines, which need --detach.`, literalHint)
   return lines
