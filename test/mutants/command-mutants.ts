@@ -7,8 +7,8 @@ export const commandMutants: readonly TestedMutant[] = [
     breaks: 'The log of a detached program shows the values of its variables.',
     reverts: '74bd2216',
     file: 'src/cli/durable/print-run-output.ts',
-    find: 'hideInProcess(await hiddenInLogOf(system, run.key))',
-    replace: '',
+    find: 'hidden?.inText(line.text) ?? line.text',
+    replace: 'line.text',
     test: { file: 'test/console/programs.test.ts', title: 'hides its variables, as do a sweep' },
   },
   {

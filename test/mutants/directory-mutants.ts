@@ -193,8 +193,8 @@ const ofWatches: readonly Mutant[] = [
     name: 'directory-hidden-row-listed',
     breaks: 'A listing includes names that are hidden from the caller.',
     file: reads,
-    find: 'for (const row of rows) if (mayKnowOf(row.row.masks, held)) known.push(row)',
-    replace: 'for (const row of rows) if (mayKnowOf(row.row.masks, held | 0x100)) known.push(row)',
+    find: 'if (mayKnowOf(row.row.masks, held) && !isOtherHome(view, row.name))',
+    replace: 'if (mayKnowOf(row.row.masks, held | 0x100) && !isOtherHome(view, row.name))',
     scenarios: ['directory-watch'],
   },
 ]

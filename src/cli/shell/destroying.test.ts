@@ -26,6 +26,7 @@ const harmlessOptions: Readonly<Record<string, string>> = {
   audit: 'what',
   undelete: 'skipDiscarded withDiscarded',
   dav: 'removePassword',
+  exec: 'literal',
   'work runs': 'retry include descendants force olderThan keepChildren waiveUndos',
   'work queues': 'retry include olderThan dryRun',
   'work topics': 'message',
