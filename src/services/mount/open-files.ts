@@ -68,6 +68,9 @@ export class OpenFiles {
   readonly #gone = new WeakSet<FileStat>()
   /** The process that last changed each file under a lock, until it unlocks. */
   readonly #guardedWriters = new WeakMap<FileInode, number>()
+  /** Writers share it, since a second one would not see the journals that the first is about to free. */
+  #makingRoom: Promise<boolean> | undefined
+  #writeCount = 0
 
   constructor(
     system: System,
@@ -157,9 +160,13 @@ export class OpenFiles {
     } catch (error) {
       if (!isDiskFull(error)) throw error
       const copy = new Uint8Array(bytes)
-      return this.#writeBack.makeRoom().then((hasFreed) =>
+      const writesBefore = this.#writeCount
+      this.#makingRoom ??= this.#writeBack.makeRoom().finally(() => (this.#makingRoom = undefined))
+      return this.#makingRoom.then((hasFreed) =>
         // Other writers may have taken the room again.
-        hasFreed ? this.write(caller, file, offset, copy, isAppend) : this.#write(caller, file, offset, copy, isAppend),
+        hasFreed || this.#writeCount !== writesBefore
+          ? this.write(caller, file, offset, copy, isAppend)
+          : this.#write(caller, file, offset, copy, isAppend),
       )
     }
   }
@@ -301,6 +308,7 @@ export class OpenFiles {
     const isMisplaced = isAppend && offset !== sizeOf(file)
     const { nowMs } = this.#inodes
     this.#changesOf(caller, file).write(isAppend ? undefined : offset, bytes, nowMs)
+    this.#writeCount += 1
     file.modifiedMs = nowMs
     if (isMisplaced) this.#inodes.dropPages(file)
   }
