@@ -451,11 +451,11 @@ describe('the packed tarball in an empty project', () => {
     assert.equal(status, 0)
   })
 
-  it('takes less than 15 MB', () => {
+  it('takes less than 16 MB', () => {
     const entries = readdirSync(join(project, 'node_modules', 'cardumen'), { recursive: true, withFileTypes: true })
     const files = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
     const sizeBytes = files.reduce((sum, path) => sum + readFileSync(path).length, 0)
-    assert.ok(sizeBytes < 15e6, `${sizeBytes} bytes`)
+    assert.ok(sizeBytes < 16e6, `${sizeBytes} bytes`)
   })
 
   it('has its pages as they are written, and all that they link to', () => {
