@@ -34,6 +34,7 @@ const [folder = '', kind] = process.argv.slice(2)
  * member is gone, so the member must not join again, and what it has not stored must not become a version.
  */
 const supervisor = process.env[supervisorVariable]
+const leaseMs = process.env[supervisorLeaseVariable]
 const { promise: stopped, resolve: stop } = Promise.withResolvers<unknown>()
 process.stdin.on('close', stop).resume()
 // A detached program's mount ignores SIGTERM: a shutdown sends it before the program has written its checkpoint.
@@ -48,7 +49,7 @@ try {
   await using system = await joinAsCommand('mount', {
     tags: supervisor ? { [supervisorTag]: supervisor } : {},
     rejoin: supervisor === undefined,
-    ...(supervisor !== undefined && { leaseTtlMs: Number(process.env[supervisorLeaseVariable]) }),
+    ...(leaseMs !== undefined && { leaseTtlMs: Number(leaseMs) }),
     logger: { warn: onFailure, error: onFailure },
   })
   if (supervisor !== undefined) {

@@ -180,7 +180,7 @@ describe('owed undos', slow, () => {
 
   it('are not reported as undone when they have only passed to a child, or are beyond the first 20', async () => {
     await assert.rejects((await system.open(shop).trip.with({ key: 't' }).start()).result())
-    const output = await cardumen('work undos t --retry', 1)
+    const output = await cardumen('work undos t --retry --yes', 1)
     assert.match(output, /^t: still owed.*"t\/seats".*503/)
     assert.match(output, /Warning: t may already have undone its child "seats" by hand/)
     assert.match(await cardumen('work runs t'), /work undos --retry t\/seats/)

@@ -68,7 +68,7 @@ describe('a host as one service', needsPostgres, () => {
 
     const connections = async (): Promise<number> =>
       (await postgres.sql("select from pg_stat_activity where usename = 'app'")).length
-    const mounts = () => system.members().filter(({ tags }) => 'supervisor' in tags)
+    const mounts = () => system.members().filter(({ tags }) => 'supervisor' in tags && tags['command'] === 'mount')
     const daemons = () => system.members().filter(({ tags }) => 'daemon' in tags)
     const poolers = async (): Promise<number[]> => {
       const [mark = ''] = globSync(`${host.home}/.cardumen/**/pooled`)
