@@ -1,6 +1,6 @@
 /** Sweeps of `exec`, with `wait` and `retry`, on real daemons. */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
@@ -62,19 +62,20 @@ describe('a batch queue', slow, () => {
     await output(['wait', 'brief'])
   })
 
-  it("passes lines as they are, and the caller's variables on request", async () => {
+  it("passes lines as they are, and the caller's variables", async () => {
     const lines = ["a $& 'b' {}", ...['x', 'y', 'z'].map((letter) => letter.repeat(25_000))]
     const options = { input: lines.join('\r\n\n'), env: { MINE: 'kept' } }
     const script = 'echo "$CARDUMEN_ITEM $MINE $0" > line$CARDUMEN_ITEM'
-    const assertWritten = (variable: string): void => {
+    const assertWritten = (): void => {
       for (const [index, line] of lines.entries())
-        assert.deepEqual(notes(`line${index + 1}`), [`${index + 1} ${variable} ${line}`])
+        assert.deepEqual(notes(`line${index + 1}`), [`${index + 1} kept ${line}`])
+      for (const index of lines.keys()) rmSync(pathOf(`line${index + 1}`))
     }
-    await submit('lines', '--lines - --keep-env', script, options)
+    await submit('lines', '--lines -', script, options)
     await output(['wait', 'lines'])
-    assertWritten('kept')
+    assertWritten()
     await output(['exec', '--lines', '-', 'sh', '-c', script], 0, options)
-    assertWritten('')
+    assertWritten()
     for (const input of ['\n', 'a\0', './a\0./b\0']) await output(['exec', '--lines', '-', 'true'], 2, { input })
   })
 

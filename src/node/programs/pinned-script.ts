@@ -4,7 +4,7 @@
  * A shell reads its script while it runs, so it is given the text instead, with the usual `$0`. Any other interpreter
  * gets the file itself if that is unchanged, and otherwise a hidden copy in the same folder, for the time of the run.
  */
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import { shellWord } from '../../os/command-word.ts'
@@ -48,6 +48,13 @@ export function withPinnedScript(
           ...whileRunning(`${before} ${shellWord(beside)} "$@"`, `command -p rm -f -- ${shellWord(beside)}`),
         ]
   return ['/bin/sh', '-c', lines.join('\n'), 'cardumen', ...command.slice(at + 1)]
+}
+
+/** A shell starts a stored script, so the kernel does not report that. In a mount, only the host's own folders are known. */
+export function lacksInterpreter({ executable, namespace }: Pick<ProcessSpec, 'executable' | 'namespace'>): boolean {
+  if (executable?.script?.word !== 0) return false
+  const [, path] = /^#![ \t]*(\/\S+)/.exec(Buffer.from(executable.script.bytes).toString()) ?? []
+  return path !== undefined && (namespace === undefined || /^\/(?:usr|bin)\//.test(path)) && !existsSync(path)
 }
 
 /** The shell that reads the script, with its options. Undefined for another interpreter, or for a shell that traces. */

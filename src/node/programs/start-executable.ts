@@ -11,7 +11,7 @@ import type { ChildProcess, ExecutableTerms, ProcessEvents, ProcessSpec } from '
 import { pastShells } from '../../os/past-shells.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
 import { type ChildStreams, launchersOf } from './hosted-child.ts'
-import { withPinnedScript } from './pinned-script.ts'
+import { lacksInterpreter, withPinnedScript } from './pinned-script.ts'
 import { openPipes } from './pipes.ts'
 import { niceness } from './priority.ts'
 import { findExecutable } from './find-executable.ts'
@@ -35,6 +35,7 @@ export async function startExecutable(
   try {
     if (terms.memoryMegabytesMax !== undefined && process.platform !== 'linux')
       throw new Error('a memory limit needs Linux')
+    if (lacksInterpreter(spec)) throw new Error(spawnFailures['ENOENT'])
     const env = { ...(spec.baseEnv ?? process.env), PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
     const plain = { command: [path, ...spec.args], env }
     const launch =
