@@ -1,6 +1,7 @@
 /** A lab's first week: three people, three machines and Debian's own programs, with the packed package. The days build on each other. */
 import assert from 'node:assert/strict'
 import { chmodSync, cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { after, before, describe, it } from 'node:test'
 import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
@@ -14,6 +15,8 @@ import { temporaryFolder } from '../support/temporary-folder.ts'
 import { canBuildLab, databaseUrl, Lab, type Terminal } from './fixtures/week/lab.ts'
 
 const machines = ['a', 'b', 'c']
+/** When thorough, the machines join with only their names. */
+const cores = isThorough ? availableParallelism() : 1
 const items = isThorough ? 12 : 3
 /** The longer outage outlasts the leases. */
 const outageSeconds = isThorough ? 50 : 5
@@ -72,7 +75,7 @@ describe("a lab's first week", needs(), () => {
   after(() => lab[Symbol.asyncDispose]())
 
   it('three machines and three people join as the tutorial says, and one also lends his account', async () => {
-    const size = `--members 1 --cores ${isThorough ? 2 : 1}`
+    const size = isThorough ? '' : '--members 1 --cores 1'
     await Promise.all(machines.map((machine) => lab.login('cardumen', machine).run(`${joinLineOf(machine)} ${size}`)))
     await Promise.all([ana.run(joinLineOf('ana@a')), ben.run(joinLineOf('ben@b')), cleo.run(joinLineOf('ana@a'))])
     const guest = lab.login('ben', 'a')
@@ -102,7 +105,6 @@ describe("a lab's first week", needs(), () => {
   })
 
   it('a pipeline of three stages waits for a terminal with a reservation, and shows no secret', async () => {
-    const cores = isThorough ? 2 : 1
     const terminal = cleo.start(
       `echo $$ >pid; exec cardumen exec -t --on b --in /study --cores ${cores} sh -c 'echo "$OMP_NUM_THREADS held"; sleep 1000'`,
     )
@@ -160,7 +162,7 @@ describe("a lab's first week", needs(), () => {
   })
 
   it('MPI processes take turns on all machines, and end with their gang', async () => {
-    const options = `--in /study --gang 3 --per-host 1 --cores ${isThorough ? 2 : 1} --time-slices`
+    const options = `--in /study --gang 3 --per-host 1 --cores ${cores} --time-slices`
     for (const name of ['red', 'blue'])
       await ana.run(`cardumen exec --detach --name ${name} ${options} mpiexec -genvall ./sum hang ${name}`)
     const states = (): Promise<string> => everywhere('ps -C sum -o state=,args= --sort=args || true')
@@ -186,7 +188,6 @@ describe("a lab's first week", needs(), () => {
   })
 
   it('a drain waits for its programs, which a reboot of the database only delays', async () => {
-    const cores = isThorough ? 2 : 1
     await ana.run(`cardumen exec --detach --name diary --in /study --cores ${cores} -n 3 python3 diary.py {}`)
     await shared(ana, 'until [ "$(cat diary-? | wc -l)" = 30 ]; do sleep 0.5; done')
     await lab.database('stop')
