@@ -84,7 +84,7 @@ describe('what has no effect', () => {
     ['seq 100000 | cardumen exec -d --name a wc -l > /dev/null && cardumen logs a --raw -f', '100000\n'],
     ['seq 100000 | { cardumen exec -n 1 wc -l; wc -l; }', '100000\n100000\n'],
     ['cardumen exec -n 2 --at-once 1 cat < names', 'a\nb\na\nb\n'],
-    ['cardumen exec --lines /dev/stdin sh -c "cat; echo {}" < list', 'pbs.sh\n'],
+    ['cardumen exec --lines /dev/stdin --at-once 1 sh -c "cat; echo {}" < names', 'a\nb\n'],
     ['yes | cardumen exec -d cat 2>&1 | grep -c -e --input', '1\n'],
     ['printf "cardumen exec -n 1 cat\\necho next" | bash', 'next\n'],
   ] as const)
