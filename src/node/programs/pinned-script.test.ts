@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempDisposableSync, readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempDisposableSync, readdirSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import process from 'node:process'
 import { text } from 'node:stream/consumers'
 import { it } from 'node:test'
-import { withPinnedScript } from './pinned-script.ts'
+import { lacksInterpreter, withPinnedScript } from './pinned-script.ts'
 
 const rewrite = `yes 'echo edited' | head -99 > job.sh`
 
@@ -42,3 +42,18 @@ for (const [fact, script, onDisk, expected] of [
     const [printed, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')])
     assert.deepEqual([printed, code, readdirSync(folder.path)], [expected, 3, ['job.sh']])
   })
+
+it('an interpreter is looked for where the program will see it', { skip: process.platform === 'win32' }, async () => {
+  using root = mkdtempDisposableSync(join(tmpdir(), 'cardumen-root-'))
+  mkdirSync(join(root.path, 'usr/shared-files'), { recursive: true })
+  writeFileSync(join(root.path, 'usr/shared-files/python'), '')
+  const mounted = { root: root.path, launcher: [] }
+  const lacks = (path: string, namespace?: typeof mounted) => {
+    const script = { word: 0, argumentCount: 0, bytes: Buffer.from(`#!${path}\n`) }
+    return lacksInterpreter({ executable: { priority: 'normal', script }, ...(namespace && { namespace }) })
+  }
+  assert.equal(await lacks('/bin/sh'), false)
+  assert.equal(await lacks('/usr/shared-files/python'), true)
+  assert.equal(await lacks('/usr/shared-files/absent', mounted), true)
+  assert.equal(await lacks('/usr/shared-files/python', mounted), false)
+})

@@ -4,7 +4,8 @@
  * A shell reads its script while it runs, so it is given the text instead, with the usual `$0`. Any other interpreter
  * gets the file itself if that is unchanged, and otherwise a hidden copy in the same folder, for the time of the run.
  */
-import { existsSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import { shellWord } from '../../os/command-word.ts'
@@ -50,11 +51,16 @@ export function withPinnedScript(
   return ['/bin/sh', '-c', lines.join('\n'), 'cardumen', ...command.slice(at + 1)]
 }
 
-/** A shell starts a stored script, so the kernel does not report that. In a mount, only the host's own folders are known. */
-export function lacksInterpreter({ executable, namespace }: Pick<ProcessSpec, 'executable' | 'namespace'>): boolean {
-  if (executable?.script?.word !== 0) return false
-  const [, path] = /^#![ \t]*(\/\S+)/.exec(Buffer.from(executable.script.bytes).toString()) ?? []
-  return path !== undefined && (namespace === undefined || /^\/(?:usr|bin)\//.test(path)) && !existsSync(path)
+/**
+ * Whether the interpreter in a stored script's first line is missing. A shell starts the script, so the start would succeed.
+ * A program with a mount may see further paths than that mount's server, so only /usr and /bin are examined for it.
+ */
+export async function lacksInterpreter(spec: Pick<ProcessSpec, 'executable' | 'namespace'>): Promise<boolean> {
+  const { executable: { script } = {}, namespace } = spec
+  if (script?.word !== 0) return false
+  const [, path] = /^#![ \t]*(\/\S+)/.exec(Buffer.from(script.bytes).toString()) ?? []
+  if (path === undefined || (namespace !== undefined && !/^\/(?:usr|bin)\//.test(path))) return false
+  return (await stat((namespace?.root ?? '') + path, { throwIfNoEntry: false })) === undefined
 }
 
 /** The shell that reads the script, with its options. Undefined for another interpreter, or for a shell that traces. */

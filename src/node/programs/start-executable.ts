@@ -35,7 +35,7 @@ export async function startExecutable(
   try {
     if (terms.memoryMegabytesMax !== undefined && process.platform !== 'linux')
       throw new Error('a memory limit needs Linux')
-    if (lacksInterpreter(spec)) throw new Error(spawnFailures['ENOENT'])
+    if (await lacksInterpreter(spec)) throw new Error(spawnFailures['ENOENT'])
     const env = { ...(spec.baseEnv ?? process.env), PWD: resolve(spec.workingFolder ?? '.'), ...spec.env }
     const plain = { command: [path, ...spec.args], env }
     const launch =
