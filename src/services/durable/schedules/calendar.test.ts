@@ -1,6 +1,7 @@
 /** The instants of patterns, and which of them get a run after an outage. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { Cron } from 'croner'
 import { slow } from '../../../../test/support/effort.ts'
 import { fc } from '../../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
@@ -100,6 +101,25 @@ describe('a calendar', () => {
         assert.deepEqual([...instantsAfter(calendar, ticks[from] ?? 0, ticks.at(-1))], [...expected], timeZone)
       })
       await fc.assert(property, { numRuns: 25 })
+    }
+  })
+
+  it('takes a skipped or repeated hour in one step, however many times of the pattern it has', async (test) => {
+    const searches = test.mock.method(Cron.prototype as unknown as { _nextTarget(): unknown }, '_nextTarget')
+    const lookUps = test.mock.getter(Intl.DateTimeFormat.prototype, 'format')
+    for (const [pattern, timeZone, after, expected] of [
+      ['* * 2 * 3 SUN#2', 'America/New_York', '01-01T00:00', undefined],
+      ['* * 2 * 4 0L', 'SystemV/EST5EDT', '01-01T00:00', undefined],
+      ['* * 1,2 * 3 0L', 'Antarctica/Troll', '01-01T00:00', undefined],
+      ['* * 23 31 2,4 +MON', 'America/Nuuk', '01-01T00:00', undefined],
+      ['* * 2 * * *', madrid, '03-28T00:00', '03-29T00:00'],
+      ['0-59 0-59 23 * * SAT', 'America/Nuuk', '03-28T01:00', '04-04T00:00'],
+      ['0-59 0-59 2 * * *', madrid, '10-31T01:00', '11-01T01:00'],
+    ] as const) {
+      const atMs = (await calendarOf({ pattern, timeZone }))(Date.parse(`2027-${after}Z`))
+      assert.equal(atMs, expected === undefined ? Infinity : Date.parse(`2027-${expected}Z`), pattern)
+      assert.ok(searches.mock.callCount() + lookUps.mock.callCount() < (expected === undefined ? 3_000 : 200), pattern)
+      for (const { mock } of [searches, lookUps]) mock.resetCalls()
     }
   })
 

@@ -1,7 +1,13 @@
-/** The instants of an interval, or of a cron pattern in a time zone. croner only computes here: it sets no timer and reads no clock. */
+/**
+ * The instants of an interval, or of a cron pattern in a time zone.
+ *
+ * croner only lists the local times of a pattern: it sets no timer, reads no clock and knows no zone. Its own search in a
+ * zone tries every second of a skipped hour, for 400 years. Here a change of the clocks is a single step.
+ */
 import type { Cron } from 'croner'
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
-import { messageOf } from '../../../base/thrown.ts'
+import { attempt, messageOf } from '../../../base/thrown.ts'
 import type { MissedInstants } from './interface.ts'
 import { ambiguityOf, numericFields, plainPattern, withoutWrapping } from './pattern.ts'
 
@@ -9,6 +15,11 @@ const dayMs = 86_400_000
 /** The largest change of a zone's rules that is recognised without a `ZoneOffset`. */
 const ruleChangeMsMax = 3 * 3_600_000
 const patternCharactersMax = 1_000
+const zoneCharactersMax = 100
+/** Each of the 14 kinds of year recurs within 40 years, so a pattern that has no instant in this time has none. */
+const searchedMsMax = 50 * 365 * dayMs
+/** The start of the year 10000, at which croner ends every search. */
+const calendarEndMs = 253_402_300_800_000
 /** Keeps a transaction within the limits of every engine. */
 export const runsAtOnce = 8
 /** Bounds a count of instants one by one, which blocks the thread. */
@@ -73,14 +84,15 @@ function zoneAmbiguityOf(timeZone: string): string | undefined {
 }
 
 function checkTexts({ pattern, timeZone }: Timing): void {
-  // croner would take a text with a colon for a date, and an empty zone for the machine's own.
+  // croner would take a text with a colon for a date.
   if (typeof pattern !== 'string' || pattern.includes(':') || pattern.length > patternCharactersMax)
     throw invalidOption(
       'The pattern',
       pattern,
       'a cron pattern of five or six fields, such as "0 2 * * *", or { every: milliseconds }',
     )
-  if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
+  if (typeof timeZone !== 'string' || timeZone === '' || timeZone.length > zoneCharactersMax)
+    throw unknownZone(timeZone)
 }
 
 /** It also reads what is ambiguous, since a schedule may have been stored with it. @throws CardumenError `option-invalid`. */
@@ -88,16 +100,14 @@ export async function calendarOf(timing: Timing, loaded?: CronClass): Promise<Ca
   checkTexts(timing)
   const { pattern, timeZone } = timing
   const Parser = loaded ?? (await import('croner')).Cron
-  const calendar = instantsOf(parse(Parser, pattern, timeZone), timeZone)
-  // Temporal lacks the zones of System V. Their rules never change, and their gaps end on the same day.
-  if (timeZone === 'UTC' || /^SystemV\//i.test(timeZone)) return calendar
+  const localTimes = instantsOf(parse(Parser, pattern))
+  // From any other time, croner would search 400 years for a day that does not exist.
+  if (localTimes(calendarEndMs - searchedMsMax) === Infinity) return () => Infinity
+  if (timeZone === 'UTC') return localTimes
   const times = numericFields(pattern).slice(0, 3)
-  if (times[2] === '*') return calendar
   const zone = new Zone(timeZone)
-  const offsetMsAt = (atMs: number): number => zone.offsetMsAt(atMs)
-  if (/[*/]/.test(times.join())) return Object.assign(calendar, { offsetMsAt })
-  const localTimes = instantsOf(parse(Parser, pattern, 'UTC'), 'UTC')
-  return Object.assign(withSkippedTimes(calendar, localTimes, zone), { offsetMsAt })
+  const calendar = inZone(localTimes, zone, !/[*/]/.test(times.join()))
+  return times[2] === '*' ? calendar : Object.assign(calendar, { offsetMsAt: (atMs: number) => zone.offsetMsAt(atMs) })
 }
 
 export function zoneOffsetOf({ offsetMsAt }: Calendar, atMs: number): ZoneOffset | undefined {
@@ -126,65 +136,79 @@ function counterpartOf(calendar: Calendar, plannedMs: number): number {
 }
 
 /**
- * croner moves a skipped time to the end of the gap only if that is on the same day. In America/Nuuk it is not.
- * @param localTimes - the times of the pattern, counted as `Zone.localTimeOf` does.
+ * Searches spans in which the zone's offset is constant.
+ * @param localTimes - what the zone's clocks show at the instants, as if those were times in UTC.
+ * @param isFixed - each time is due once, when the clocks first reach or pass it. Otherwise it is due whenever they show it.
  */
-function withSkippedTimes(calendar: Calendar, localTimes: Calendar, zone: Zone): Calendar {
+function inZone(localTimes: Calendar, zone: Zone, isFixed: boolean): Calendar {
   return (afterMs) => {
-    const foundMs = calendar(afterMs)
-    const untilMs = foundMs === Infinity ? Infinity : zone.localTimeOf(foundMs)
-    // Each time that croner has passed over is either skipped or occurs for the second time.
-    for (let localMs = localTimes(zone.localTimeOf(afterMs)); localMs < untilMs; localMs = localTimes(localMs)) {
-      const atMs = zone.instantOfSkipping(localMs)
-      if (atMs !== undefined) return atMs
+    let startMs = Math.floor(afterMs / 1_000) * 1_000 + 1_000
+    while (startMs < afterMs + searchedMsMax) {
+      const offsetMs = zone.offsetMsAt(startMs)
+      const passedMs = isFixed ? zone.latestLocalTimeBefore(startMs) : startMs + offsetMs - 1_000
+      const atMs = Math.max(startMs, localTimes(passedMs) - offsetMs)
+      const changeMs = zone.changeInDayAfter(startMs)
+      if (atMs < (changeMs ?? startMs + dayMs)) return atMs
+      // The clocks change by a day at most, so nothing is due until shortly before the time that was found.
+      startMs = changeMs ?? Math.max(startMs + dayMs, atMs - 2 * dayMs)
     }
-    return foundMs
+    return Infinity
   }
 }
 
-/** The rules of a time zone. They are looked up at their first use, as croner does. */
+const offsetFormats = new BoundedMap<string, Intl.DateTimeFormat>(1_000)
+
+/** The rules of a time zone. They come from `Intl`, since Temporal lacks some of its zones, such as those of System V. */
 class Zone {
   readonly #name: string
-  #resolvedName: string | undefined
 
   constructor(name: string) {
     this.#name = name
   }
 
+  /** @throws CardumenError `option-invalid` if the zone is unknown. */
   offsetMsAt(atMs: number): number {
-    return Temporal.Instant.fromEpochMilliseconds(Math.floor(atMs)).toZonedDateTimeISO(this.#id).offsetNanoseconds / 1e6
+    const [, sign, hours = 0, minutes = 0, seconds = 0] =
+      /GMT([+-])(\d+):(\d+):?(\d*)$/.exec(this.#format.format(atMs)) ?? []
+    const offsetMs = (Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds)) * 1_000
+    return sign === '-' ? -offsetMs : offsetMs
   }
 
-  /** What the zone's clocks show at an instant, as if that were a time in UTC. */
-  localTimeOf(atMs: number): number {
-    return atMs + this.offsetMsAt(atMs)
+  /** The first second with another offset. No zone changes twice in a day. */
+  changeInDayAfter(startMs: number): number | undefined {
+    const offsetMs = this.offsetMsAt(startMs)
+    let [sameMs, changedMs] = [startMs, startMs + dayMs]
+    if (this.offsetMsAt(changedMs) === offsetMs) return undefined
+    while (changedMs - sameMs > 1_000) {
+      const middleMs = sameMs + Math.floor((changedMs - sameMs) / 2_000) * 1_000
+      if (this.offsetMsAt(middleMs) === offsetMs) sameMs = middleMs
+      else changedMs = middleMs
+    }
+    return changedMs
   }
 
-  /** The instant at which the zone's clocks jump over a local time. Undefined if they show that time. */
-  instantOfSkipping(localMs: number): number | undefined {
-    const local = Temporal.Instant.fromEpochMilliseconds(localMs).toZonedDateTimeISO('UTC').toPlainDateTime()
-    const earlier = local.toZonedDateTime(this.#id, { disambiguation: 'earlier' })
-    return earlier.toPlainDateTime().equals(local)
-      ? undefined
-      : earlier.getTimeZoneTransition('next')?.epochMilliseconds
+  /** The latest whole second that the clocks have shown. If they have just gone back, it is the one before that change. */
+  latestLocalTimeBefore(atMs: number): number {
+    const shownBefore = (endMs: number): number => endMs - 1_000 + this.offsetMsAt(endMs - 1_000)
+    return Math.max(shownBefore(atMs), shownBefore(this.changeInDayAfter(atMs - dayMs) ?? atMs))
   }
 
-  /** croner takes every name that `Intl` knows, such as "JST". Temporal needs the name of the place. */
-  get #id(): string {
-    // oxlint-disable-next-line no-restricted-globals -- The name of a zone does not depend on the locale.
-    return (this.#resolvedName ??= new Intl.DateTimeFormat('en', { timeZone: this.#name }).resolvedOptions().timeZone)
+  get #format(): Intl.DateTimeFormat {
+    let format = offsetFormats.get(this.#name)
+    if (format !== undefined) return format
+    // oxlint-disable-next-line no-restricted-globals -- The locale and the zone are given, and no clock is read.
+    format = attempt(() => new Intl.DateTimeFormat('en', { timeZone: this.#name, timeZoneName: 'longOffset' }))
+    if (format === undefined) throw unknownZone(this.#name)
+    offsetFormats.set(this.#name, format)
+    return format
   }
 }
 
-function instantsOf(cron: Cron, timeZone: string): Calendar {
+function instantsOf(cron: Cron): Calendar {
   return (afterMs) => {
     const after = dateOf(afterMs)
-    try {
-      // This is `nextRun` without its look at the real clock, which a simulation refuses.
-      return (cron['_nextTarget'](after, after) as typeof after | null)?.getTime() ?? Number.POSITIVE_INFINITY
-    } catch (error) {
-      throw /timezone/i.test(messageOf(error)) ? unknownZone(timeZone) : error
-    }
+    // This is `nextRun` without its look at the real clock, which a simulation refuses.
+    return (cron['_nextTarget'](after, after) as typeof after | null)?.getTime() ?? Number.POSITIVE_INFINITY
   }
 }
 
@@ -203,11 +227,9 @@ export function instantText(atMs: number): string {
   return dateOf(atMs).toISOString().replace('.000', '')
 }
 
-function parse(Parser: CronClass, pattern: string, timeZone: string): Cron {
-  // An offset does not load the time zone data.
-  const zone = timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone }
+function parse(Parser: CronClass, pattern: string): Cron {
   try {
-    return new Parser(plainPattern(pattern), { ...zone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' })
+    return new Parser(plainPattern(pattern), { utcOffset: 0, mode: '5-or-6-parts' })
   } catch (error) {
     const flaw = messageOf(error).replace(/^CronPattern: /, '')
     let reason = /exactly .* parts/.test(flaw) ? 'it needs five or six fields' : flaw.replace(/\.$/, '')

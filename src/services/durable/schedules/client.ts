@@ -324,7 +324,10 @@ export class ScheduleClient implements Schedules {
     const { member, Cron } = this.#parts
     const calendar = await calendarOf({ pattern: written, timeZone }, Cron)
     if (calendar(member.clock.wallMs()) === Number.POSITIVE_INFINITY)
-      throw new CardumenError('option-invalid', `The pattern "${written}" never fires; check its day and month.`)
+      throw new CardumenError(
+        'option-invalid',
+        `The pattern "${written}" never fires; check its day and month, and that the clocks do not skip its hour.`,
+      )
     return { timing: plainPattern(written), written, timeZone }
   }
 
