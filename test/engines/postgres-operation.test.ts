@@ -335,6 +335,27 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
       assert.equal(raised.length, Number(role === 'member_of_owner'))
     })
 
+  it('usage of the schema is enough to stage a row, also where new functions are not public', async () => {
+    await shared.sql(`create role clerk; create role stranger; create role careful login password 'x';
+      grant create on database app to careful; alter default privileges for role careful revoke execute on functions from public`)
+    await using engine = await open(
+      Object.assign(new URL(shared.newSystem()), { username: 'careful', password: 'x' }).href,
+    )
+    const { schema } = engine.database.address
+    const stageAs = async (role: string): Promise<void> => {
+      await using transaction = await transactionOn(shared, `set local role ${role}`)
+      await engine.staging.addIn(transaction, rowOf(role))
+    }
+    await shared.sql(`grant usage on schema ${schema} to clerk`)
+    await stageAs('clerk')
+    await assert.rejects(stageAs('stranger'), { hint: /grant usage/ })
+    await assert.rejects(shared.sql(`set local role stranger; select ${schema}.stage('', '', '', '', '')`), {
+      code: '42501',
+    })
+    await shared.sql(`revoke execute on function ${schema}.stage from public`)
+    await assert.rejects(stageAs('clerk'), { hint: /grant execute on function ".+".stage to "clerk"/ })
+  })
+
   it('readers pass over the staged rows that are gone, but not over a row of a transaction that is still open', async () => {
     await using engine = await open(shared.newSystem())
     const { schema } = engine.database.address

@@ -37,11 +37,14 @@ export const isReaderSql = `not has_table_privilege(caller, '@.staged', 'insert'
 /** A statement of PL/pgSQL. It makes the commit of the program's transaction wait for the standby. */
 export const awaitStandbySql: string = `if ${hasStandbySql} and current_setting('synchronous_commit') in ('off', 'local') then set local synchronous_commit = on; end if;`
 
+/** `stage` gets its grant here, whatever the default privileges are. An upgrade would undo an administrator's revocation. */
 export const stagingTable = `
 create table @.staged (position bigint generated always as identity unique, id text collate "C" primary key,
   lane text collate "C" not null, value bytea not null)
   with (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
-create index on @.staged (lane);`
+create index on @.staged (lane);
+create function @."stage"(text, text, text, text, text) returns text language sql return null;
+grant execute on function @."stage" to public;`
 
 /**
  * `stage` runs with its owner's rights, so the program's role needs only "usage" of the schema. A read-only role has
@@ -69,8 +72,8 @@ end $$;`
 /** This statement also succeeds in the wrong database, so the program's transaction stays usable. */
 const probeSql =
   qualified(`select pg_current_xact_id()::text as transaction, current_database()::text as database, current_user::text as role,
-  (select has_schema_privilege(space.oid, 'usage')::text from pg_namespace space join pg_proc on pronamespace = space.oid
-   where nspname = $1::text and proname = 'stage') as allowed`)
+  (select (has_schema_privilege(space.oid, 'usage') and has_function_privilege(pg_proc.oid, 'execute'))::text
+   from pg_namespace space join pg_proc on pronamespace = space.oid where nspname = $1::text and proname = 'stage') as allowed`)
 const stageArguments = qualified('$1::text, $2::text, $3::text, $4::text, $5::text')
 
 /** Partitions are ASCII, so this is a range of their index. */
@@ -117,8 +120,8 @@ export class StagingTable implements Staging {
     if (database !== this.#name || typeof allowed !== 'string' || typeof own !== 'string') throw elsewhere()
     if (allowed !== 'true')
       throw refusal(
-        `has the role "${role}", which may not use the schema "${schema}"`,
-        `Run: grant usage on schema "${schema}" to "${role}";`,
+        `has the role "${role}", which may not use the schema "${schema}" or its function "stage"`,
+        `Run: grant usage on schema "${schema}" to "${role}"; grant execute on function "${schema}".stage to "${role}";`,
       )
     const [{ outcome } = {}] = await query(`select "${schema}".stage(${stageArguments}) as outcome`, [
       this.#systemId + formatMark,
