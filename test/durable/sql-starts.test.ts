@@ -153,6 +153,15 @@ describe('a call in SQL', needsPostgres, () => {
     [`send('a', '')`, /a name of 1 to 256/],
     [`send('a', 'decision', null)`, /SQL null was given as the value/],
     [`send('a', 'decision', '1e30')`, /cannot hold the number/],
+    [`send('a', 'decision', to_jsonb(array_fill(1e131000, array[20000])))`, /cannot hold the number 10+\.{3} in/],
+    [
+      `send('a', 'decision', jsonb_build_array(repeat('x', 9 << 20), 0.12345678901234567890))`,
+      /cannot hold the number/,
+    ],
+    [`start(repeat('w', 9999), 'echo')`, /a work named "w{200}\.{3}"/],
+    [`start('desk', 'echo', '[]', jsonb_build_object(repeat('o', 9999), 1))`, /no option "o{200}\.{3}"/],
+    [`start('desk', 'echo', '[]', jsonb_build_object('queue', repeat('q', 9999)))`, /is "q{199}\.{3};/],
+    [`start('desk', 'echo', '[]', jsonb_build_object('runAt', '2030-01-01T' || repeat('0', 9999) || 'Z'))`, /0\.{3};/],
   ]
   it('fails at once for a mistake that SQL can see', async () => {
     for (const [call, message] of mistakes) await assert.rejects(site.sql(`select cardumen.${call}`), message, call)
@@ -160,8 +169,19 @@ describe('a call in SQL', needsPostgres, () => {
   })
 
   it('fails at once if it is too large', furtherVariant, async () => {
-    const call = `select cardumen.start('desk', 'echo', jsonb_build_array(repeat('x', 64 << 20)))`
-    await assert.rejects(site.sql(call), /at most 67108864 can be stored/)
+    // The number would be refused too, if the value were walked.
+    const value = `jsonb_build_array(1e30, repeat('x', 64 << 20))`
+    for (const call of [
+      `start('desk', 'echo', ${value})`,
+      `start('desk', 'echo', '[]', ${value})`,
+      `send('a', 'b', ${value})`,
+    ])
+      await assert.rejects(site.sql(`select cardumen.${call}`), /at most 67108864 can be stored/)
+  })
+
+  it('checks more values than a quadratic search could finish', furtherVariant, async () => {
+    const call = `select cardumen.send('a', 'b', jsonb_agg(array[id, id / 2.0])) from generate_series(1, 1000000) id`
+    await site.sql(`begin; ${call}; rollback`)
   })
 
   it('gives a run the same options as a start in TypeScript', async () => {

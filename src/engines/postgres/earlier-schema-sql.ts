@@ -33,7 +33,7 @@ end $members$;`
  * from SQL that is under way during the upgrade must still succeed.
  */
 const keptRoutines =
-  '^(sized|num|entry|incarnation|close_if_mixed|stage|start|send|(check_json|check_options|stage_call)_[0-9]+)$'
+  '^(sized|num|entry|incarnation|close_if_mixed|stage|start|send|(check_size|check_json|check_options|stage_call)_[0-9]+)$'
 
 /**
  * An earlier release installs its routines unless it finds its `turn`, so every version gets one. `write` stays, and fails

@@ -4549,31 +4549,50 @@ begin
   insert into @.staged (id, lane, value) values (new_id, new_lane, decode(new_value, 'base64'));
   return 'staged';
 end $$;
--- Refuses a value that would not reach a function as it is.
+create function @.check_size(size_bytes int) returns void language plpgsql as $$
+begin
+  if size_bytes > 67108864 then
+    raise 'The call has at least % bytes of JSON; at most 67108864 can be stored.', size_bytes
+    using errcode = 'program_limit_exceeded', hint = 'Pass the id of a row instead.';
+  end if;
+end $$;
+
+-- Refuses a value that would not reach a function as it is. No step copies the parts of the value or returns them as
+-- rows, as jsonb_path_query would in quadratic time.
 create function @.check_json(what text, given jsonb) returns void language plpgsql set extra_float_digits = 1 as $$
 declare
-  item jsonb;
-  amount numeric;
+  large_text text;
+  inexact numeric;
 begin
   if given is null then
     raise 'SQL null was given as %.', what using errcode = 'invalid_parameter_value', hint = 'Leave it out, or pass JSON.';
   end if;
+  -- A value from a table may be compressed. A small one becomes text only after its numbers have passed, since 1e99999 is long.
+  given := given #> '{}';
+  if pg_column_size(given) > 8388608 then
+    large_text := given::text;
+    perform @.check_size(octet_length(large_text));
+  end if;
   if jsonb_path_exists(given, 'strict $.**{127}') then
     raise 'There are more than 127 levels in %.', what using errcode = 'invalid_parameter_value';
   end if;
-  for item in select jsonb_path_query(given, 'strict $.**') loop
-    if jsonb_typeof(item) = 'object' and item ?| array['__proto__', 'constructor'] then
-      raise 'A field in % is named "__proto__" or "constructor", which JavaScript treats specially.', what
-      using errcode = 'invalid_parameter_value', hint = 'Rename the field.';
-    end if;
-    continue when jsonb_typeof(item) <> 'number';
-    amount := abs(item::numeric);
-    if (case when amount = 0 then false when amount not between 5e-324 and 9007199254740991 then true
-      else amount::float8::text::numeric <> amount end) then
-      raise 'JavaScript cannot hold the number % in % exactly.', left(item::text, 60), what
-      using errcode = 'invalid_parameter_value', hint = 'Pass it as text, as in id::text, or round it.';
-    end if;
-  end loop;
+  if jsonb_path_exists(given, 'strict $.**."__proto__"') or jsonb_path_exists(given, 'strict $.**."constructor"') then
+    raise 'A field in % is named "__proto__" or "constructor", which JavaScript treats specially.', what
+    using errcode = 'invalid_parameter_value', hint = 'Rename the field.';
+  end if;
+  -- Shorter numbers are exact.
+  if large_text !~ '[0-9.]{16}' then
+    return;
+  end if;
+  select amount into inexact
+  from (select jsonb_array_elements(jsonb_path_query_array(given, ('strict $.** ? (' || chr(64) || '.type() == "number")')::jsonpath))::numeric) numbers(amount)
+  where case when amount = 0 then false when abs(amount) not between 5e-324 and 9007199254740991 then true
+    when scale(amount) = 0 then false else amount::float8::text::numeric <> amount end
+  limit 1;
+  if found then
+    raise 'JavaScript cannot hold the number % in % exactly.', left(inexact::text, 200) || case when length(inexact::text) > 200 then '...' else '' end, what
+    using errcode = 'invalid_parameter_value', hint = 'Pass it as text, as in id::text, or round it.';
+  end if;
 end $$;
 
 create function @.check_options(options jsonb) returns void language plpgsql as $$
@@ -4598,7 +4617,7 @@ begin
     ('group', '^(".+")$', 'a text of at least one character'),
     ('priority', '^([0-9]{1,3})$', 'a whole number from 0 to 255'),
     ('delayMs', '^([0-9.]+)$', 'a number of milliseconds'),
-    ('runAt', '^("[0-9]{4}(-[0-9]{2}){2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2})")$', 'a timestamptz, such as "2030-01-31T09:00:00Z"'),
+    ('runAt', '^("[0-9]{4}(-[0-9]{2}){2}T[0-9:.]{1,40}(Z|[+-][0-9]{2}:[0-9]{2})")$', 'a timestamptz, such as "2030-01-31T09:00:00Z"'),
     ('deadlineMs', '^([0-9.]+)$', 'a number of milliseconds'),
     ('attempts', '^([1-9][0-9]*)$', 'a whole number from 1'),
     ('attemptTimeoutMs', '^([0-9.]+)$', 'a number of milliseconds'),
@@ -4625,18 +4644,19 @@ begin
     return;
   end if;
   if wrong.expected is null then
-    raise 'A start from SQL has no option "%".', wrong.name using errcode = 'invalid_parameter_value',
+    raise 'A start from SQL has no option "%".', left(wrong.name, 200) || case when length(wrong.name) > 200 then '...' else '' end using errcode = 'invalid_parameter_value',
     hint = 'Use key, replace, onConflict, queue, group, priority, delayMs, runAt, deadlineMs, attempts, attemptTimeoutMs, crashes, backoff, retentionMs, tags, carried, message.';
   end if;
-  raise 'The option "%" is %; it must be %.', wrong.name, left(wrong.given::text, 60), wrong.expected using errcode = 'invalid_parameter_value';
+  raise 'The option "%" is %; it must be %.', wrong.name, left(wrong.given::text, 200) || case when length(wrong.given::text) > 200 then '...' else '' end, wrong.expected using errcode = 'invalid_parameter_value';
 end $$;
 
+-- The fields are the inside of a JSON object, as text: building a jsonb would take many times its size in memory.
 -- The id begins with the time in base 36, like those of members. The value is a row of format 1, in MessagePack.
-create function @.stage_call(routine regprocedure, kind text, subject text, fields jsonb) returns void language plpgsql as $$
+create function @.stage_call(routine regprocedure, kind text, subject text, fields text) returns void language plpgsql as $$
 declare
   caller text := coalesce(nullif(current_setting('role'), 'none'), session_user);
   at_ms bigint := floor(date_part('epoch', clock_timestamp()) * 1000);
-  call_bytes bytea := convert_to((fields || jsonb_build_object('atMs', at_ms))::text, 'UTF8');
+  call_bytes bytea := convert_to('{"atMs": ' || at_ms || ', ' || fields || '}', 'UTF8');
   subject_bytes bytea := convert_to(subject, 'UTF8');
   reason text := (select closed from @.system limit 1);
   new_id text;
@@ -4649,10 +4669,7 @@ begin
   if reason is not null then
     raise '%', reason using errcode = 'object_not_in_prerequisite_state';
   end if;
-  if length(call_bytes) > 67108864 then
-    raise 'The call has % bytes of JSON; at most 67108864 can be stored.', length(call_bytes)
-    using errcode = 'program_limit_exceeded', hint = 'Pass the id of a row instead.';
-  end if;
+  perform @.check_size(length(call_bytes));
   select string_agg(substr('0123456789abcdefghijklmnopqrstuvwxyz', (div(at_ms, 36::numeric ^ place) % 36)::int + 1, 1), ''
     order by place desc) || '-' || replace(gen_random_uuid()::text, '-', '')
   into new_id
@@ -4672,7 +4689,7 @@ begin
   end if;
   -- Only the declaration tells the run's key, which a later message needs.
   if not exists (select from @.kv where k = convert_to('durable/declaration/"work:' || work || '"/row', 'UTF8')) then
-    raise 'No member has ever served a work named "%".', left(work, 200)
+    raise 'No member has ever served a work named "%".', left(work, 200) || case when length(work) > 200 then '...' else '' end
     using errcode = 'undefined_object', hint = 'Check the name, or let a worker serve it once.';
   end if;
   perform @.check_json('the arguments', arguments), @.check_json('the options', options);
@@ -4684,7 +4701,7 @@ begin
   perform (options ->> 'runAt')::timestamptz;
   perform @.stage_call('@."start"(text, text, jsonb, jsonb)', 'start-json',
     'start ' || work || '.' || function || coalesce(' as run ' || to_json(left(options ->> 'key', 256)), ''),
-    jsonb_build_object('work', work, 'function', function, 'arguments', arguments, 'options', options));
+    format('"work": %s, "function": %s, "arguments": %s, "options": %s', to_json(work), to_json(function), arguments, options));
   perform set_config('cardumen_start.schema', '@', true);
 end $$;
 
@@ -4696,7 +4713,7 @@ begin
   perform @.check_json('the value', value);
   perform @.stage_call('@."send"(text, text, jsonb)', 'send-json',
     'send ' || to_json(name) || ' to run ' || to_json(left(key, 256)),
-    jsonb_build_object('key', key, 'name', name, 'value', value));
+    format('"key": %s, "name": %s, "value": %s', to_json(key), to_json(name), value));
 end $$;
 
 revoke execute on function @."start"(text, text, jsonb, jsonb), @."send"(text, text, jsonb) from public;

@@ -5,6 +5,7 @@
  * Both run with their owner's rights. They have no version suffix, so an upgrade keeps their grants.
  */
 import { depthMax } from '../../../base/codec/sendable.ts'
+import { excerptCharactersMax } from '../../../base/text.ts'
 import { sqlPartitionPrefix } from '../../../platform/staging.ts'
 import { asOwner, callerSql } from '../system/commit-order-sql.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
@@ -12,6 +13,8 @@ import { awaitStandbySql, isReaderSql, sqlStartSetting } from './staging-table.t
 
 /** The limit of stored values. */
 const callBytesMax = 64 * 1_048_576
+/** A value that takes more in the form of `jsonb` is measured before anything else. */
+const walkedBytesMax = 8 * 1_048_576
 const nameCharactersMax = 256
 
 /** A pattern for the JSON text of a value. It has no backslash, whose meaning would depend on the caller's settings. */
@@ -32,7 +35,7 @@ const optionForms: Readonly<Record<string, Form>> = {
   priority: ['[0-9]{1,3}', 'a whole number from 0 to 255'],
   delayMs: duration,
   runAt: [
-    '"[0-9]{4}(-[0-9]{2}){2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2})"',
+    '"[0-9]{4}(-[0-9]{2}){2}T[0-9:.]{1,40}(Z|[+-][0-9]{2}:[0-9]{2})"',
     'a timestamptz, such as "2030-01-31T09:00:00Z"',
   ],
   deadlineMs: duration,
@@ -67,32 +70,59 @@ function packed(word: string): string {
 
 const invalid = `using errcode = 'invalid_parameter_value'`
 
+/** What a refusal quotes of its input. */
+function excerptSql(given: string): string {
+  return `left(${given}, ${excerptCharactersMax}) || case when length(${given}) > ${excerptCharactersMax} then '...' else '' end`
+}
+
+/** The path to all numbers of a value. Its "@" must not be taken for the schema. */
+const numbersSql = `('strict $.** ? (' || chr(64) || '.type() == "number")')::jsonpath`
+
 export const startRoutines: string = `
--- Refuses a value that would not reach a function as it is.
+create function @.check_size(size_bytes int) returns void language plpgsql as $$
+begin
+  if size_bytes > ${callBytesMax} then
+    raise 'The call has at least % bytes of JSON; at most ${callBytesMax} can be stored.', size_bytes
+      using errcode = 'program_limit_exceeded', hint = 'Pass the id of a row instead.';
+  end if;
+end $$;
+
+-- Refuses a value that would not reach a function as it is. No step copies the parts of the value or returns them as
+-- rows, as jsonb_path_query would in quadratic time.
 create function @.check_json(what text, given jsonb) returns void language plpgsql set extra_float_digits = 1 as $$
 declare
-  item jsonb;
-  amount numeric;
+  large_text text;
+  inexact numeric;
 begin
   if given is null then
     raise 'SQL null was given as %.', what ${invalid}, hint = 'Leave it out, or pass JSON.';
   end if;
+  -- A value from a table may be compressed. A small one becomes text only after its numbers have passed, since 1e99999 is long.
+  given := given #> '{}';
+  if pg_column_size(given) > ${walkedBytesMax} then
+    large_text := given::text;
+    perform @.check_size(octet_length(large_text));
+  end if;
   if jsonb_path_exists(given, 'strict $.**{${depthMax - 1}}') then
     raise 'There are more than ${depthMax - 1} levels in %.', what ${invalid};
   end if;
-  for item in select jsonb_path_query(given, 'strict $.**') loop
-    if jsonb_typeof(item) = 'object' and item ?| array['__proto__', 'constructor'] then
-      raise 'A field in % is named "__proto__" or "constructor", which JavaScript treats specially.', what
-        ${invalid}, hint = 'Rename the field.';
-    end if;
-    continue when jsonb_typeof(item) <> 'number';
-    amount := abs(item::numeric);
-    if (case when amount = 0 then false when amount not between 5e-324 and ${Number.MAX_SAFE_INTEGER} then true
-      else amount::float8::text::numeric <> amount end) then
-      raise 'JavaScript cannot hold the number % in % exactly.', left(item::text, 60), what
-        ${invalid}, hint = 'Pass it as text, as in id::text, or round it.';
-    end if;
-  end loop;
+  if jsonb_path_exists(given, 'strict $.**."__proto__"') or jsonb_path_exists(given, 'strict $.**."constructor"') then
+    raise 'A field in % is named "__proto__" or "constructor", which JavaScript treats specially.', what
+      ${invalid}, hint = 'Rename the field.';
+  end if;
+  -- Shorter numbers are exact.
+  if large_text !~ '[0-9.]{16}' then
+    return;
+  end if;
+  select amount into inexact
+  from (select jsonb_array_elements(jsonb_path_query_array(given, ${numbersSql}))::numeric) numbers(amount)
+  where case when amount = 0 then false when abs(amount) not between 5e-324 and ${Number.MAX_SAFE_INTEGER} then true
+    when scale(amount) = 0 then false else amount::float8::text::numeric <> amount end
+  limit 1;
+  if found then
+    raise 'JavaScript cannot hold the number % in % exactly.', ${excerptSql('inexact::text')}, what
+      ${invalid}, hint = 'Pass it as text, as in id::text, or round it.';
+  end if;
 end $$;
 
 create function @.check_options(options jsonb) returns void language plpgsql as $$
@@ -118,18 +148,19 @@ begin
     return;
   end if;
   if wrong.expected is null then
-    raise 'A start from SQL has no option "%".', wrong.name ${invalid},
+    raise 'A start from SQL has no option "%".', ${excerptSql('wrong.name')} ${invalid},
       hint = 'Use ${outerOptions.join(', ')}.';
   end if;
-  raise 'The option "%" is %; it must be %.', wrong.name, left(wrong.given::text, 60), wrong.expected ${invalid};
+  raise 'The option "%" is %; it must be %.', wrong.name, ${excerptSql('wrong.given::text')}, wrong.expected ${invalid};
 end $$;
 
+-- The fields are the inside of a JSON object, as text: building a jsonb would take many times its size in memory.
 -- The id begins with the time in base 36, like those of members. The value is a row of format 1, in MessagePack.
-create function @.stage_call(routine regprocedure, kind text, subject text, fields jsonb) returns void language plpgsql as $$
+create function @.stage_call(routine regprocedure, kind text, subject text, fields text) returns void language plpgsql as $$
 declare
   caller text := ${callerSql};
   at_ms bigint := ${clockMsSql};
-  call_bytes bytea := convert_to((fields || jsonb_build_object('atMs', at_ms))::text, 'UTF8');
+  call_bytes bytea := convert_to('{"atMs": ' || at_ms || ', ' || fields || '}', 'UTF8');
   subject_bytes bytea := convert_to(subject, 'UTF8');
   reason text := (select closed from @.system limit 1);
   new_id text;
@@ -141,10 +172,7 @@ begin
   if reason is not null then
     raise '%', reason using errcode = 'object_not_in_prerequisite_state';
   end if;
-  if length(call_bytes) > ${callBytesMax} then
-    raise 'The call has % bytes of JSON; at most ${callBytesMax} can be stored.', length(call_bytes)
-      using errcode = 'program_limit_exceeded', hint = 'Pass the id of a row instead.';
-  end if;
+  perform @.check_size(length(call_bytes));
   select string_agg(substr('0123456789abcdefghijklmnopqrstuvwxyz', (div(at_ms, 36::numeric ^ place) % 36)::int + 1, 1), ''
     order by place desc) || '-' || replace(gen_random_uuid()::text, '-', '')
   into new_id
@@ -164,7 +192,7 @@ begin
   end if;
   -- Only the declaration tells the run's key, which a later message needs.
   if not exists (select from @.kv where k = convert_to('durable/declaration/"work:' || work || '"/row', 'UTF8')) then
-    raise 'No member has ever served a work named "%".', left(work, 200)
+    raise 'No member has ever served a work named "%".', ${excerptSql('work')}
       using errcode = 'undefined_object', hint = 'Check the name, or let a worker serve it once.';
   end if;
   perform @.check_json('the arguments', arguments), @.check_json('the options', options);
@@ -176,7 +204,7 @@ begin
   perform (options ->> 'runAt')::timestamptz;
   perform @.stage_call('@."start"(text, text, jsonb, jsonb)', 'start-json',
     'start ' || work || '.' || function || coalesce(' as run ' || to_json(left(options ->> 'key', ${nameCharactersMax})), ''),
-    jsonb_build_object('work', work, 'function', function, 'arguments', arguments, 'options', options));
+    format('"work": %s, "function": %s, "arguments": %s, "options": %s', to_json(work), to_json(function), arguments, options));
   perform set_config('${sqlStartSetting}', '@', true);
 end $$;
 
@@ -188,7 +216,7 @@ begin
   perform @.check_json('the value', value);
   perform @.stage_call('@."send"(text, text, jsonb)', 'send-json',
     'send ' || to_json(name) || ' to run ' || to_json(left(key, ${nameCharactersMax})),
-    jsonb_build_object('key', key, 'name', name, 'value', value));
+    format('"key": %s, "name": %s, "value": %s', to_json(key), to_json(name), value));
 end $$;
 
 revoke execute on function @."start"(text, text, jsonb, jsonb), @."send"(text, text, jsonb) from public;
