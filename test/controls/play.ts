@@ -141,6 +141,7 @@ class Play {
       ...pauses.flatMap(({ control }) => controlDrivers[control].cause ?? []),
       ...(hasWorkers ? [] : [noWorker]),
     ]
+    if (!hasWorkers && site.isOnDemand === true) return
     const namesCause = ({ state, causes: named }: Facts): boolean =>
       state === 'open' && Object.values(named).every((text) => causes.some((cause) => cause.test(text)))
     await this.#untilFacts(subject, namesCause, `Check 3: it waits, and names ${causes.join(' or ')}`)

@@ -13,6 +13,7 @@ import pg from 'pg'
 import type { Problem, ProblemKind } from '../../src/admin/problems/system-problem.ts'
 import { memberId } from '../../src/base/identifiers.ts'
 import { join, type System } from '../../src/cardumen.ts'
+import type { PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { backUpSnapshot, lockState } from '../../src/engines/sqlite/state-backup.ts'
 import type { MemberEntry } from '../../src/kernel/membership.ts'
 import { logPathOf } from '../../src/node/daemons/log-rotation.ts'
@@ -28,7 +29,7 @@ import { until } from '../support/until.ts'
 import { linesInFile } from './fixtures/file-lines.ts'
 import { holdVariable } from './fixtures/held-staging.ts'
 import { Ledger } from './fixtures/ledger.ts'
-import { capacity, type Reserved, type Site, type Stop } from './site.ts'
+import { capacity, type OpenTransaction, type Reserved, type Site, type Stop } from './site.ts'
 
 export type Playing = (site: Site) => Promise<void>
 
@@ -254,14 +255,22 @@ class RealSite implements Site, AsyncDisposable {
     await this.#sandbox[Symbol.asyncDispose]()
   }
 
-  async #stage(url: string, act: (system: System, transaction: pg.Client) => Promise<unknown>): Promise<() => void> {
+  async #stage(
+    url: string,
+    act: (system: System, transaction: OpenTransaction) => Promise<unknown>,
+  ): Promise<() => void> {
     process.env[holdVariable] = this.#holdFile
     writeFileSync(this.#holdFile, '')
     const client = new pg.Client(url)
     await client.connect()
     await using _ = { [Symbol.asyncDispose]: () => client.end() }
     await client.query('begin')
-    await this.on((system) => act(system, client))
+    await this.on((system) => {
+      const { schema } = (system.internals.member.engine as PostgresEngine).database.address
+      const startFromSql: OpenTransaction['startFromSql'] = (work, name, args, options) =>
+        client.query(`select ${schema}.start($1, $2, $3, $4)`, [work, name, JSON.stringify(args), options])
+      return act(system, { handle: client, startFromSql })
+    })
     await client.query('commit')
     return () => rmSync(this.#holdFile, { force: true })
   }

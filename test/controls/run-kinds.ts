@@ -1,14 +1,12 @@
 /** The drivers of the kinds of work that are durable runs. */
 import assert from 'node:assert/strict'
-import type pg from 'pg'
 import { recoverWith } from '../../src/base/cardumen-error.ts'
-import type { PostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { sqlPartitionPrefix } from '../../src/platform/staging.ts'
 import { existingRun, runPartitionOf } from '../../src/services/durable/runs/state/rows.ts'
 import type { RunDescription, RunHandle, RunStatus, RunSummary } from '../../src/services/durable/run-types.ts'
 import type { System } from '../../src/services/system.ts'
 import { attempts, backlog, backoff, blockerOf, queueOf, shop } from './fixtures/application.ts'
-import { type Facts, type KindDriver, type Piece, type Site, type Terms } from './site.ts'
+import { type Facts, type KindDriver, type OpenTransaction, type Piece, type Site, type Terms } from './site.ts'
 import { moments } from './table.ts'
 
 const person = 'ana'
@@ -293,7 +291,7 @@ export const scheduleInstant: KindDriver = {
 }
 
 function stagedKind(
-  start: (system: System, transaction: pg.Client, terms: Terms) => Promise<unknown>,
+  start: (system: System, transaction: OpenTransaction, terms: Terms) => Promise<unknown>,
   partitionOf: (id: string) => string,
 ): KindDriver {
   return {
@@ -344,17 +342,13 @@ export const stagedStart = stagedKind(
   (system, transaction, terms) =>
     system
       .open(shop)
-      .job.with({ ...optionsOf(terms), key: terms.id, transaction })
+      .job.with({ ...optionsOf(terms), key: terms.id, transaction: transaction.handle })
       .start(terms),
   runPartitionOf,
 )
 
 const stagedFromSql = stagedKind(
-  (system, transaction, terms) => {
-    const { schema } = (system.internals.member.engine as PostgresEngine).database.address
-    const options = { ...optionsOf(terms), key: terms.id }
-    return transaction.query(`select ${schema}.start('shop', 'job', $1, $2)`, [JSON.stringify([terms]), options])
-  },
+  (_, transaction, terms) => transaction.startFromSql('shop', 'job', [terms], { ...optionsOf(terms), key: terms.id }),
   () => sqlPartitionPrefix,
 )
 

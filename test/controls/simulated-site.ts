@@ -27,7 +27,7 @@ import { runCopy, runProgram } from './fixtures/program.ts'
 import { capacity, type Reserved, type Site, type Stop } from './site.ts'
 
 const operator = 'operator'
-const workerOf = (release: string): string => `worker-${release}`
+export const workerOf = (release: string): string => `worker-${release}`
 const workers = ['1', '2'].map(workerOf)
 const daemonOf = (release: string): string => `daemon-${release}`
 const daemons = ['1', '2'].map(daemonOf)
@@ -38,13 +38,13 @@ const waitMsMax = 120_000
 const closeMs = 200
 const daemonCloseMs = 10_000
 
-export function simulated(play: (site: Site) => Promise<void>): Promise<void> {
+export function simulated(play: (site: Site) => Promise<void>, SiteClass = SimulatedSite): Promise<void> {
   const ledger = new Ledger(linesInMemory())
   const attached: VirtualProgram = ({ clock, args }) =>
     runProgram(ledger, { sleep: (ms) => new Promise((resolve) => void clock.after(Number(ms), resolve)) }, args)
   const others = [...workers, ...daemons, terminal]
   const director = async (world: World): Promise<void> => {
-    using site = new SimulatedSite(world, ledger)
+    using site = new SiteClass(world, ledger)
     for (const name of others) await site.leave(name)
     await play(site)
   }
@@ -54,11 +54,13 @@ export function simulated(play: (site: Site) => Promise<void>): Promise<void> {
     sites: 1,
     roles: daemonRoles(daemons),
     findsExecutables: true,
+    hasStaging: SiteClass.hasStaging,
     programs: { program: attached },
   })
 }
 
-class SimulatedSite implements Site, Disposable {
+export class SimulatedSite implements Site, Disposable {
+  static readonly hasStaging: boolean = false
   readonly ledger: Ledger
   readonly program = { file: '/program', args: [] }
   readonly service = { file: '/service.ts', args: [] }
@@ -81,10 +83,10 @@ class SimulatedSite implements Site, Disposable {
   async workOff(release: string, deadlineMs: number): Promise<void> {
     await this.#world.on(workerOf(release), (system) => system.workOff({ forMs: 2 * closeMs }))
     this.#world.crash(workerOf(release))
-    await this.#startWorker(release, deadlineMs)
+    await this.startWorker(release, deadlineMs)
   }
 
-  async #startWorker(release: string, deadlineMs: number): Promise<void> {
+  async startWorker(release: string, deadlineMs: number): Promise<void> {
     const name = workerOf(release)
     const system = await this.#world.restart(name)
     system.internals.versions.release = release
@@ -92,7 +94,7 @@ class SimulatedSite implements Site, Disposable {
   }
 
   async startWorkers(release: string, deadlineMs: number): Promise<void> {
-    await this.#startWorker(release, deadlineMs)
+    await this.startWorker(release, deadlineMs)
     if (this.#daemons !== undefined) await this.#startDaemon(release)
     this.releases.add(release)
   }

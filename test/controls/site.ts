@@ -1,5 +1,4 @@
 /** What the drivers of kinds and controls need of the simulator, or of real processes, and what a driver of a kind provides. */
-import type pg from 'pg'
 import type { Problem } from '../../src/admin/problems/system-problem.ts'
 import type { System } from '../../src/services/system.ts'
 import type { Ledger } from './fixtures/ledger.ts'
@@ -22,17 +21,28 @@ export interface Reserved {
   readonly timeoutMs: number
 }
 
+/** An open transaction of the application. */
+export interface OpenTransaction {
+  /** What a start takes as its option `transaction`. */
+  readonly handle: object
+  startFromSql(work: string, name: string, args: readonly unknown[], options: object): Promise<unknown>
+}
+
 export interface Site {
   readonly ledger: Ledger
   /** Long enough to reach a moment and apply a control. No check fails if it is not. */
   readonly leadMs: number
+  /** Set if its workers are rows of `workOff` calls. Their absence is then no cause for a wait. */
+  readonly isOnDemand?: boolean
   /** Runs a function on the operator's member, which executes no work. */
   on<Result>(act: (system: System) => Promise<Result>): Promise<Result>
   /**
    * The same within a transaction of the application, which is then committed. No member applies its writes by itself
    * until the returned function is called. Unset where the engine stages nothing.
    */
-  readonly inTransaction?: (act: (system: System, transaction: pg.Client) => Promise<unknown>) => Promise<() => void>
+  readonly inTransaction?: (
+    act: (system: System, transaction: OpenTransaction) => Promise<unknown>,
+  ) => Promise<() => void>
   /** Runs a command that must succeed, and resolves to its output. Unset in the simulator. */
   command?(...words: readonly string[]): Promise<string>
   readonly program: Code

@@ -19,6 +19,7 @@ import type { EngineClient, LeaseRecord } from './lease-record.ts'
 import { type EngineEvents, LeaseTable } from './lease-table.ts'
 import { VirtualEngine } from './virtual-engine.ts'
 import type { StoredObjects } from './virtual-object-store.ts'
+import { StagedTable } from './virtual-staging.ts'
 
 export interface EngineOptions {
   readonly time: EngineTime
@@ -27,6 +28,8 @@ export interface EngineOptions {
   readonly isRemote?: boolean
   /** True if its clients have `objectStore` and `getMany`. */
   readonly isDatabase?: boolean
+  /** True if its clients have `staging`. */
+  readonly hasStaging?: boolean
   readonly onEvent?: EngineEvents | undefined
 }
 
@@ -36,6 +39,7 @@ export class VirtualEngineStore {
   readonly systemId: string
   readonly isRemote: boolean
   readonly objects: StoredObjects | undefined
+  readonly staged: StagedTable | undefined
   readonly state = new CommittedState()
   readonly leases = new LeaseTable(this)
   readonly commits: CommitQueue
@@ -51,9 +55,10 @@ export class VirtualEngineStore {
   /** The engine clients of lives that have not ended. */
   readonly #engines = new Set<VirtualEngine>()
 
-  constructor({ time, seed, isRemote = false, isDatabase = false, onEvent }: EngineOptions) {
+  constructor({ time, seed, isRemote = false, isDatabase = false, hasStaging = false, onEvent }: EngineOptions) {
     this.isRemote = isRemote
     this.objects = isDatabase ? new Map() : undefined
+    this.staged = hasStaging ? new StagedTable() : undefined
     this.time = time
     this.random = randomStream(seed, 'engine fates')
     this.#delays = randomStream(seed, 'engine delays')

@@ -35,6 +35,7 @@ import { Connection, type Reply } from './engine-connection.ts'
 import { type EngineClient, LeaseRecord } from './lease-record.ts'
 import type { LeasedStore, LeaseTable } from './lease-table.ts'
 import { type StoredObjects, VirtualObjectStore } from './virtual-object-store.ts'
+import { type StagedTable, VirtualStaging } from './virtual-staging.ts'
 import { VirtualWatch } from './virtual-watch.ts'
 
 /** What a client asks of the engine. */
@@ -43,6 +44,7 @@ export interface EngineServer extends LeasedStore {
   readonly isRemote: boolean
   readonly leases: LeaseTable
   readonly objects: StoredObjects | undefined
+  readonly staged: StagedTable | undefined
   drawIdentifier(): string
   transact<Result>(
     transaction: Transaction,
@@ -66,6 +68,7 @@ export class VirtualEngine implements Engine {
   readonly connection: Connection
   readonly runs: KeyedRunStore
   readonly objectStore?: VirtualObjectStore
+  readonly staging?: VirtualStaging
   readonly getMany?: (keys: readonly string[]) => Promise<readonly Entry[]>
   readonly watches = new Set<VirtualWatch>()
   /** The revision up to which the member has been told of commits. */
@@ -94,6 +97,7 @@ export class VirtualEngine implements Engine {
       watch: (prefix, options) => this.watch(prefix, options),
       commit: (checked) => this.#commit(checked),
     })
+    if (store.staged !== undefined) this.staging = new VirtualStaging(store.staged, store, this.connection)
     if (store.objects !== undefined) {
       this.objectStore = new VirtualObjectStore(store.objects, store, this.connection)
       this.getMany = async (keys) => (await this.#read(keys)).filter((entry) => entry !== undefined)

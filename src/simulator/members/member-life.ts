@@ -39,7 +39,16 @@ import type { Life, ProductScenarioOptions } from './world.ts'
 export interface MemberWorldOptions
   extends Pick<
     ProductScenarioOptions,
-    'program' | 'modules' | 'programs' | 'rejoin' | 'tags' | 'roles' | 'isDatabase' | 'findsExecutables' | 'roots'
+    | 'program'
+    | 'modules'
+    | 'programs'
+    | 'rejoin'
+    | 'tags'
+    | 'roles'
+    | 'isDatabase'
+    | 'hasStaging'
+    | 'findsExecutables'
+    | 'roots'
   > {
   readonly seed: number
   readonly names: readonly string[]

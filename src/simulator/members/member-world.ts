@@ -52,14 +52,15 @@ export class MemberWorld {
 
   constructor(options: MemberWorldOptions) {
     makeInvariantWarningsFatal()
-    const { seed, names, layout, isDatabase = false, surroundings } = options
+    const { seed, names, layout, isDatabase = false, hasStaging = false, surroundings } = options
     this.options = options
     this.timeline = new Timeline(randomStream(seed, 'ties'), surroundings.macrotask)
     this.#network = new NetworkConditions(options.network, names)
     const onEvent = surroundings.onTrace && this.trace.bind(this)
     const hostOf = layout.hasHosts ? (member: string) => layout.locationOf(member).host : undefined
     this.links = new VirtualNetwork({ seed, timeline: this.timeline, conditions: this.#network, hostOf, onEvent })
-    this.engine = new VirtualEngineStore({ seed, time: this.timeline, isRemote: layout.hasHosts, isDatabase, onEvent })
+    const features = { isRemote: layout.hasHosts, isDatabase, hasStaging }
+    this.engine = new VirtualEngineStore({ seed, time: this.timeline, ...features, onEvent })
     for (const name of names) this.#disks.set(name, new VirtualDisk(randomStream(seed, `disk of ${name}`)))
   }
 

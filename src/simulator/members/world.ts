@@ -154,6 +154,8 @@ export interface MemberScenarioOptions extends LayoutOptions {
 export interface ProductScenarioOptions extends MemberScenarioOptions {
   /** True: like PostgreSQL, the engine also keeps the contents of files, and reads many keys at once. */
   readonly isDatabase?: boolean
+  /** True: like PostgreSQL, the engine has a table for writes that programs commit with their own transactions. */
+  readonly hasStaging?: boolean
   /** True: every member says that it has every executable, so that programs can be placed. */
   readonly findsExecutables?: boolean
   /** The members that are not programs. */
