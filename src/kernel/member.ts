@@ -39,6 +39,7 @@ import { drawIncarnation, type MemberEntry, Membership } from './membership.ts'
 import { LocateDriver } from './ports/locate-driver.ts'
 import { Names, type ServerEntry } from './ports/server-names.ts'
 import { Ownership } from './ownership.ts'
+import { PeriodicTasks } from './periodic-tasks.ts'
 import { Ports } from './ports/ports.ts'
 import { Reach } from './member-reach.ts'
 import { ServerEntries } from './ports/server-entries.ts'
@@ -130,6 +131,7 @@ export class Member implements AsyncDisposable {
   /** Undefined unless the program collects spans. */
   readonly tracer: Tracer | undefined
   readonly audit: Audit
+  readonly periodic: PeriodicTasks
   readonly probed: Probed
   readonly groupFrames: GroupFrames
   /** Reports the operations that were still running when the time limit of a close expired. */
@@ -220,6 +222,7 @@ export class Member implements AsyncDisposable {
     this.notices = new Listeners(clock)
     this.#refusals = new Refusals({ clock, onSummary: (text) => this.refused.tell(text) })
     this.ended = this.#ending.promise
+    this.periodic = new PeriodicTasks(clock, this.ended)
     const lamport = new LamportClock()
     const publicKeyOf = (of: Address): Uint8Array | undefined => this.#publicKeyOf(of)
     const onBroken = (): void => void this.#leave('broken')

@@ -60,6 +60,11 @@ export interface Engine {
   readonly time?: SystemTime
   /** Takes another sample for `time`. */
   measureTime?(): Promise<void>
+  /**
+   * Removes the old part of the log of changes, and of what else the engine keeps for a while. Members call it every few
+   * minutes. It reports its errors to `background`. Unset if the engine needs no such call.
+   */
+  tidy?(): Promise<void>
   /** Reads the last committed entry, whichever process wrote it. */
   get(key: string): Promise<Entry | undefined>
   /**

@@ -32,6 +32,8 @@ const recheckMsMin = 20
 const recheckMsMax = 1_000
 /** A lease is ended a little after it has run out. */
 const leaseMarginMs = 1_000
+/** A round waits for the periodic upkeep for this share of the time that is left. */
+const upkeepShareMax = 3 / 4
 
 export interface WorkOffParts {
   readonly member: Member
@@ -41,6 +43,7 @@ export interface WorkOffParts {
   readonly scheduleServer: ScheduleServer
   /** Resolves to whether all committed staged writes have taken effect. */
   applyStaged(): Promise<boolean>
+  catchUpUpkeep(): Promise<void>
 }
 
 interface Outlook {
@@ -144,11 +147,14 @@ export class WorkOff {
     const beganAtMs = member.clock.wallMs()
     await this.#parts.queues.untilDeclared()
     const modules = await durableServer.offeredModules()
+    const tidied = this.#parts.catchUpUpkeep()
     const isApplied = await this.#parts.applyStaged()
     const upkeep = await durableServer.upkeep.catchUp(modules, durableServer.table.takenCount > 0, signal)
     const instantMs = await scheduleServer.catchUp(modules, signal)
     if (!this.#isStored) await storeWorkedOff(member.engine, modules, beganAtMs)
     this.#isStored = true
+    // Upkeep brings no work, so a long pass must not keep the call from finding that it is idle.
+    await settlesWithin(member.clock, (this.#stopAtMs - member.clock.now()) * upkeepShareMax, tidied, signal)
     queueServer.claimAgain()
     await this.#until(() => this.#isQuiet && (queueServer.isWaiting || isWorkPaused(member)))
     return {

@@ -142,12 +142,21 @@ describe('the state file', () => {
     assert.equal(readFileSync(join(folder.path, '.gitignore'), 'utf8'), '*\n')
     assert.equal(existsSync(join(folder.path, 'state.db-wal')), false)
     using connection = new Connection(files, 'write')
-    const compaction = new Compaction(connection, new Room(files.folder, files.ballast))
-    assert.equal(compaction.isDue(0), false)
-    while (compaction.isDue(compactionMs)) {
-      connection.database.exec('BEGIN IMMEDIATE')
-      compaction.step()
+    /** Each call stands for another short-lived process. */
+    const compactAt = (nowMs: number): boolean => {
+      const compaction = new Compaction(connection, new Room(files.folder, files.ballast))
+      const wasDue = compaction.isDue(nowMs)
+      while (compaction.isDue(nowMs)) {
+        connection.database.exec('BEGIN IMMEDIATE')
+        compaction.step(nowMs)
+      }
+      return wasDue
     }
+    const firstMs = Date.now() + compactionMs
+    assert.deepEqual(
+      [0, 1 / 2, 1, 2].map((rounds) => compactAt(firstMs + rounds * compactionMs)),
+      [true, false, false, false],
+    )
     connection.close()
     assert.equal(readFileSync(files.database).includes('marker'), false)
   })

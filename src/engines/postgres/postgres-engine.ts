@@ -51,10 +51,9 @@ import { drawId, WriteQueue } from './keys/write-queue.ts'
 const readConnectionsMax = 3
 /** If the server is silent for this long while the engine closes, waiting writes fail with `closed`. */
 const closeMsMax = 5_000
-const logExpiryMs = 120_000
 /** Other processes are told this soon that the standby has a commit of runs. Until then, each finds it out with a commit. */
 const confirmationMs = 100
-/** The writer of each such version tidies, since no process may live for `logExpiryMs`. It is odd, as requests often take two. */
+/** The writer of each such version tidies, since no process may call `tidy`. It is odd, as requests often take two. */
 const versionsPerTidying = 50_001
 
 export interface PostgresOptions extends SchemaOptions {
@@ -126,7 +125,6 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   #measuring: Promise<void> | undefined
   /** Processes begin at different turns, so that short-lived ones together tidy everything. */
   #tidyingTurn = randomInt(2 ** 20)
-  #logExpiry: NodeJS.Timeout | undefined
 
   /** Use `openPostgresEngine`. */
   constructor(systemId: string, database: Database, outages: Outages, idleClosing?: IdleClosing) {
@@ -234,6 +232,12 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     this.#waits.wakeWorkers()
   }
 
+  /** The watches spare the last revisions when they trim, so a quiet system would keep deleted values indefinitely. */
+  async tidy(): Promise<void> {
+    await trimLog(this.database, logKeptMs, 0).catch(reportAs(this, 'trim the log of changes', engineOutage))
+    await this.#tidyRuns()
+  }
+
   onServerStarted(listener: () => void): void {
     this.#onServerStarted.push(listener)
   }
@@ -286,7 +290,6 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
 
   protected async finish(): Promise<void> {
     this.#outages.warn = undefined
-    clearInterval(this.#logExpiry)
     clearTimeout(this.#confirmation)
     this.#listener.close()
     this.#waits.close()
@@ -305,18 +308,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
 
   protected onFailed(error: CardumenError): void {
     this.#outages.warn = undefined
-    clearInterval(this.#logExpiry)
     clearTimeout(this.#confirmation)
     this.#listener.close()
     this.#waits.close()
     this.#watches.close(error)
     void Promise.all([this.database.close(error), this.#writing.close(error), this.startedThread?.close()])
-  }
-
-  /** The watches spare the last revisions when they trim, so a quiet system would keep deleted values indefinitely. */
-  async #expireLog(): Promise<void> {
-    await trimLog(this.database, logKeptMs, 0).catch(reportAs(this, 'trim the log of changes', engineOutage))
-    await this.#tidyRuns()
   }
 
   async #tidyRuns(): Promise<void> {
@@ -340,7 +336,6 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   }
 
   #startThread(): EngineThread {
-    this.#logExpiry = setInterval(() => void this.#expireLog(), logExpiryMs).unref()
     const { id: systemId, seen } = this.#system
     const data: LeaseThreadData = { address: this.database.address, systemId, seen }
     const thread = new EngineThread(siblingModule(import.meta.url, 'lease-thread'), data)

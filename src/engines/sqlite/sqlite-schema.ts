@@ -3,6 +3,7 @@
  *
  * `kv` holds the current entries, `changes` the recent changes (for watches), `leases` the holder and expiry of each lease,
  * and `counters` a single row with the revision and the bounds of the log, to which `topic-table.ts` adds a column.
+ * `compaction.ts` adds a table of its own.
  * `changes.sequence` has no gaps, so that a watch can find its position. The format version is SQLite's own `user_version`.
  * Nothing is written to a file before it was recognised as a state file, or as empty.
  */

@@ -10,6 +10,7 @@ import { chunksOf } from '../../base/chunks.ts'
 import { applyTransaction, putsAnything } from '../../platform/apply-transaction.ts'
 import type { LeaseId, Transaction } from '../../platform/engine.ts'
 import { isSameProcess, type ProcessIdentity } from '../../os/process-life.ts'
+import { realDateMs } from '../../os/own-reading.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { type Answer, errorOf, type Failure, reportFromThread, type RequestedTask } from '../engine-thread.ts'
 import { compactionSliceMs, lockWaitMsMax, logFileWaitMsMax, stalledMs, switchHoldMs } from './sqlite-bounds.ts'
@@ -124,11 +125,12 @@ export class Writer {
   compact(): void {
     const startedMs = monotonicMs()
     try {
-      let isLeft = this.#compaction.isDue(startedMs)
+      const nowMs = realDateMs()
+      let isLeft = this.#compaction.isDue(nowMs)
       while (isLeft && monotonicMs() - startedMs < compactionSliceMs) {
         this.#setSynchronous('FULL')
         if (!this.#priority.take(() => this.#tryBegin(), logFileWaitMsMax)) return
-        isLeft = this.#compaction.step()
+        isLeft = this.#compaction.step(nowMs)
         this.#unlock()
         // The state file shrinks only when the log is copied to it.
         if (!isLeft || !this.#room.isEnough()) this.#priority.take(() => this.#logFile.tryEmpty(), logFileWaitMsMax)

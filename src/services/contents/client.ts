@@ -20,7 +20,7 @@ import type { OpenBucket } from '../../platform/object-store.ts'
 import { Scanner } from '../../store/scanner.ts'
 import { blockBytes } from '../members/content-operations.ts'
 import { collect, wasJustCollected } from './collect.ts'
-import type { claimSweep, collectObjects } from './collect-objects.ts'
+import type { collectObjects } from './collect-objects.ts'
 import { Copies, copiesDefault } from './content-copies.ts'
 import { cacheBytesMax, DiskCache } from './disk-cache.ts'
 import { checkDigest, Draft, draftsFolder } from './draft.ts'
@@ -51,6 +51,7 @@ import {
 import { LayerReader } from './layers.ts'
 import { asCardumenError, LocalStore, type Staged, sumsName, throwIfCancelled } from './local-store.ts'
 import type { Location } from './object-rows.ts'
+import { claimSweep } from './sweep-turns.ts'
 import { contentMissing, Reader } from './content-reader.ts'
 import type { SharedStore, SharedStoreParts } from './shared-store.ts'
 import type { Upload } from './content-upload.ts'
@@ -79,7 +80,6 @@ export async function openSharedStore(parts: SharedStoreParts): Promise<SharedSt
 /** The code that a host imports at the first use of a shared store. A simulation cannot wait for an import. */
 export interface SharedStoreCode {
   readonly SharedStore: typeof SharedStore
-  readonly claimSweep: typeof claimSweep
   readonly collectObjects: typeof collectObjects
 }
 
@@ -106,7 +106,7 @@ export class Contents {
   /** False as long as this member knows of no shared store, present or past. */
   #isShared: boolean
   #cachesReads = false
-  #stopUpkeep: (() => void) | undefined
+  #hasUpkeep = false
 
   constructor(member: Member, { contentFiles: files, cacheFiles, openBucket, sharedStoreCode: code }: ContentsParts) {
     this.#code = code
@@ -208,7 +208,7 @@ export class Contents {
    * @throws CardumenError `disk-full`, `disk-failed`, `store-failed`.
    */
   async openDraft(id?: string, signal?: Signal): Promise<OpenDraft> {
-    this.#scheduleFirstUpkeep()
+    this.#scheduleUpkeep()
     if (this.#isShared) {
       const shared = await this.#shared.get()
       const store = await shared.target()
@@ -230,7 +230,7 @@ export class Contents {
       checkCount('copies', copies, 1, Infinity)
       if (!durabilities.includes(durability)) throw invalidOption('durability', durability, durabilities.join(', '))
       throwIfCancelled(signal)
-      this.#scheduleFirstUpkeep()
+      this.#scheduleUpkeep()
       if (this.#isShared) {
         const shared = await this.#addToShared(source, { ...options, rowsOf: this.#withReference(options) })
         if (shared !== undefined) return shared
@@ -255,7 +255,7 @@ export class Contents {
 
   /** Like `commit`, up to its last transaction. Undefined, with nothing written, unless contents go to the database. */
   async prepare(bytes: Uint8Array, options: Pick<CommitOptions, 'holder' | 'rowsOf'>): Promise<Prepared | undefined> {
-    this.#scheduleFirstUpkeep()
+    this.#scheduleUpkeep()
     try {
       return await (await this.shared)?.prepare(bytes, this.#withReference(options))
     } catch (error) {
@@ -441,7 +441,7 @@ export class Contents {
   /** From now on, runs `upkeep` at intervals. Does nothing where no content was ever stored. */
   startUpkeep(): void {
     this.cache?.startSweeps()
-    if (this.#stopUpkeep === undefined && (this.#isShared || this.files.isUsed())) this.#scheduleFirstUpkeep()
+    if (!this.#hasUpkeep && (this.#isShared || this.files.isUsed())) this.#scheduleUpkeep()
   }
 
   /** Removes what no row needs from this host and the shared store, and gives large values a second copy if they lack it. */
@@ -459,14 +459,19 @@ export class Contents {
     return await (await import('./collect-objects.ts')).detachObjects(this.#member, await this.#shared.get())
   }
 
-  /** @param intervalMs - if given, only one member sweeps in this time. */
-  async #upkeepOfStore(intervalMs?: number): Promise<void> {
+  async #upkeepOfStore(): Promise<void> {
     const code = this.#code ?? (await import('./collect-objects.ts'))
-    const shared = await this.#shared.get()
-    if (intervalMs === undefined || (await code.claimSweep(this.#member, intervalMs)))
-      await code.collectObjects(this.#member, shared)
-    // Every member records the address by which it knows the database.
-    else await shared.origins.settle()
+    await code.collectObjects(this.#member, await this.#shared.get())
+  }
+
+  async #upkeepOfStoreIfDue(): Promise<void> {
+    if (await claimSweep(this.#member, upkeepMs)) await this.#upkeepOfStore()
+    // Beside a bucket, every member records the address by which it knows the database.
+    else if (this.#member.isMarked(sharedStoreFeature)) await (await this.#shared.get()).origins.settle()
+  }
+
+  async #upkeepOfHostIfDue(): Promise<void> {
+    if (!(await wasJustCollected(this.files, this.#member.clock, upkeepMs))) await this.#upkeepOfHost()
   }
 
   async #upkeepOfHost(): Promise<void> {
@@ -505,7 +510,7 @@ export class Contents {
         ? await shared.targetFor(source)
         : [source instanceof Draft ? await shared.target() : source.store]
     if (store === undefined) return undefined
-    this.#scheduleFirstUpkeep()
+    this.#scheduleUpkeep()
     let reference: ContentReference | undefined
     if (source instanceof Uint8Array) reference = await shared.addBytes(store, source, options, sought)
     else if (!(source instanceof Draft)) reference = await shared.add(source, [], options)
@@ -670,27 +675,17 @@ export class Contents {
     return failure === undefined
   }
 
-  #scheduleFirstUpkeep(): void {
-    if (this.#stopUpkeep !== undefined) return
-    this.#scheduleUpkeep(firstUpkeepMs)
-    void this.#member.ended.then(() => this.#stopUpkeep?.())
-  }
-
-  /** After a failure, the next pass does what is left. */
-  #scheduleUpkeep(delayMs: number): void {
-    if (this.#member.endError !== undefined) return
-    const { clock } = this.#member
-    const unlessDone = async (): Promise<void> => {
-      if (!(await wasJustCollected(this.files, clock, upkeepMs))) await this.#upkeepOfHost()
-    }
+  #scheduleUpkeep(): void {
+    if (this.#hasUpkeep) return
+    this.#hasUpkeep = true
+    // After a failure, the next pass does what is left.
     const pass = async (): Promise<void> => {
       // Another member may have created the cache since.
       this.cache?.startSweeps()
-      await unlessDone().catch(asCardumenError)
-      if (this.#isShared) await this.#upkeepOfStore(upkeepMs).catch(asCardumenError)
-      this.#scheduleUpkeep(upkeepMs)
+      await this.#upkeepOfHostIfDue().catch(asCardumenError)
+      if (this.#isShared) await this.#upkeepOfStoreIfDue().catch(asCardumenError)
     }
-    this.#stopUpkeep = clock.after(delayMs, () => void pass(), { background: true })
+    void this.#member.periodic.repeat({ firstAfterMs: firstUpkeepMs, everyMs: upkeepMs, pass })
   }
 }
 

@@ -6,7 +6,6 @@
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Entry, Operation } from '../../platform/engine.ts'
-import { decodeRow, encodeRow } from '../../store/row-formats.ts'
 import { Scanner } from '../../store/scanner.ts'
 import { graceMs, isReferenced, piecesOf, removalsInFlightMax, withoutAbandoned } from './collect.ts'
 import { draftLifeMs, referencePrefix } from './interface.ts'
@@ -19,8 +18,6 @@ import {
   type LooseObject,
   loosePrefix,
   putLoose,
-  sweptKey,
-  unchanged,
 } from './object-rows.ts'
 import { isInUse, RetainedReferences } from './retained-references.ts'
 import type { SharedStore } from './shared-store.ts'
@@ -29,15 +26,6 @@ import type { SharedStore } from './shared-store.ts'
 const copiesInFlightMax = 4
 
 type Collector = Pick<Member, 'engine' | 'clock' | 'endError' | 'members'>
-
-/** Whether this member should sweep now. True for one member in each interval. */
-export async function claimSweep({ engine, clock }: Collector, intervalMs: number): Promise<boolean> {
-  const entry = await engine.get(sweptKey)
-  const atMs = clock.wallMs()
-  if (entry !== undefined && Math.abs(atMs - (decodeRow(entry) as { atMs: number }).atMs) < intervalMs) return false
-  const then = [{ kind: 'put', key: sweptKey, value: encodeRow({ atMs }) } as const]
-  return (await engine.transact({ conditions: [unchanged(sweptKey, entry)], then })).succeeded
-}
 
 /** A store that fails is not asked again in this pass, and its error is thrown at the end. */
 export async function collectObjects(member: Collector, shared: SharedStore): Promise<void> {

@@ -37,8 +37,8 @@ const digestsPerRoundMax = 1_048_576
 /** Each takes two conditions and up to two writes. */
 const referencesPerDeletionMax = 32
 export const removalsInFlightMax = 16
-/** A pass over this many references is worth sparing the other members of the host. It writes the file `collected`. */
-const sharedPassReferencesMin = 10_000
+/** A pass over this many references is worth sparing the other and the next members of the host. It writes the file `collected`. */
+const sharedPassReferencesMin = 100
 const stampName = 'collected'
 
 type Collector = Pick<Member, 'engine' | 'clock' | 'endError'>

@@ -50,7 +50,7 @@ export class DiskCache {
   #allowedBytes = 0
   #restsUntilMs = -Infinity
   #trimming: Promise<void> | undefined
-  #cancelSweep: (() => void) | undefined
+  #isSweeping = false
 
   constructor(member: Member, files: ContentFiles) {
     this.#member = member
@@ -102,9 +102,9 @@ export class DiskCache {
 
   /** From now on, sweeps at intervals. Does nothing where no piece was ever kept. */
   startSweeps(): void {
-    if (this.#cancelSweep !== undefined || !this.files.isUsed()) return
-    this.#scheduleSweep(firstSweepMs)
-    void this.#member.ended.then(() => this.#cancelSweep?.())
+    if (this.#isSweeping || !this.files.isUsed()) return
+    this.#isSweeping = true
+    void this.#member.periodic.repeat({ firstAfterMs: firstSweepMs, everyMs: sweepMs, pass: () => this.#sweepIfDue() })
   }
 
   readonly #rest = (error: unknown): void => {
@@ -113,15 +113,10 @@ export class DiskCache {
     this.#restsUntilMs = this.#member.clock.now() + restMs
   }
 
-  #scheduleSweep(delayMs: number): void {
-    const { clock } = this.#member
-    const pass = async (): Promise<void> => {
-      const stamp = await this.files.stat(stampName).catch(recoverWith(undefined, ...diskErrors))
-      if (stamp === undefined || Math.abs(clock.wallMs() - stamp.modifiedMs) >= sweepMs)
-        await this.sweep().catch(reportAs(this.#member, "sweep the host's cache of files", engineOutage))
-      if (this.#member.endError === undefined) this.#scheduleSweep(sweepMs)
-    }
-    this.#cancelSweep = clock.after(delayMs, () => void pass(), { background: true })
+  async #sweepIfDue(): Promise<void> {
+    const stamp = await this.files.stat(stampName).catch(recoverWith(undefined, ...diskErrors))
+    if (stamp === undefined || Math.abs(this.#member.clock.wallMs() - stamp.modifiedMs) >= sweepMs)
+      await this.sweep().catch(reportAs(this.#member, "sweep the host's cache of files", engineOutage))
   }
 
   async #removeUnreferenced(): Promise<void> {

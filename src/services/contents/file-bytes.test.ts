@@ -449,7 +449,7 @@ describe('a host', () => {
       member.engine.transact = (transaction) => transact(transaction).finally(() => transactions++)
       await collect(member, contents.local, async () => {}, 500)
       const held = references.filter((_, index) => index % 10 !== 0).map(({ digest }) => digest)
-      assert.deepEqual((await everythingOn(world, 'm1')).toSorted(), held.toSorted())
+      assert.deepEqual((await everythingOn(world, 'm1')).toSorted(), [...held, 'collected'].toSorted())
       assert.ok(transactions < 50)
     }, oneHost),
   )

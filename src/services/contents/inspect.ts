@@ -4,7 +4,7 @@ import { decodeRow } from '../../store/row-formats.ts'
 import { choiceKey, objectRowPrefix } from './interface.ts'
 import { type Choice, decodeLocation, decodeLoose, locationPrefix, putLoose } from './object-rows.ts'
 
-export { claimSweep, collectObjects } from './collect-objects.ts'
+export { collectObjects } from './collect-objects.ts'
 export { freshOrigins, inheritanceText, type Origins } from './object-origins.ts'
 export { choiceKey } from './interface.ts'
 export { originsKey } from './object-rows.ts'

@@ -10,7 +10,7 @@ import { Cron } from 'croner'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Member, type MemberPlatform } from '../../kernel/member.ts'
 import { ServiceClient } from '../../services/compute/keeper/client.ts'
-import { claimSweep, collectObjects, SharedStore } from '../../services/contents/inspect.ts'
+import { collectObjects, SharedStore } from '../../services/contents/inspect.ts'
 import { serveWork } from '../../services/durable/work/server.ts'
 import { Executables } from '../../services/compute/programs/exec.ts'
 import { FileStore } from '../../services/files/client.ts'
@@ -213,7 +213,7 @@ export class MemberLife {
           Groups,
           FileStore,
           Executables,
-          sharedStoreCode: { SharedStore, claimSweep, collectObjects },
+          sharedStoreCode: { SharedStore, collectObjects },
           SharedMemory,
           ServiceClient,
           serveWork,

@@ -36,7 +36,7 @@ export class Bundles {
   readonly #files: LazyBundleFiles | undefined
   readonly #host: string | undefined
   readonly #transits = new BoundedMap<string, Transit>(transitsKeptMax)
-  #stopSweeping: (() => void) | undefined
+  #isSweeping = false
 
   constructor(member: Member, contents: Contents, { bundleFiles, project }: BundleEnvironment) {
     this.#member = member
@@ -125,21 +125,12 @@ export class Bundles {
   /** From now on, removes unused bundles at intervals. Does nothing on a host that has never unpacked one. */
   startUpkeep(): void {
     const files = this.#files
-    if (this.#stopSweeping !== undefined || files?.isUsed() !== true) return
-    const schedule = (delayMs: number): void => {
-      if (this.#member.endError !== undefined) return
-      this.#stopSweeping = this.#member.clock.after(delayMs, () => void sweep(), { background: true })
-    }
-    const sweep = async (): Promise<void> => {
-      // After a failure, the next pass does what is left.
-      await files
-        .load()
-        .then((loaded) => loaded.sweep())
-        .catch(() => undefined)
-      schedule(sweepMs)
-    }
-    schedule(firstSweepMs)
-    void this.#member.ended.then(() => this.#stopSweeping?.())
+    if (this.#isSweeping || files?.isUsed() !== true) return
+    this.#isSweeping = true
+    const sweep = async (): Promise<void> => await (await files.load()).sweep()
+    // After a failure, the next pass does what is left.
+    const pass = (): Promise<void> => sweep().catch(() => undefined)
+    void this.#member.periodic.repeat({ firstAfterMs: firstSweepMs, everyMs: sweepMs, pass })
   }
 
   async #store(archive: Uint8Array, holder: string, signal?: Signal): Promise<BundleReference> {

@@ -316,17 +316,12 @@ function expireKeys(owners: ObjectOwners, parts: OwnerParts, closing: Signal): v
     const retentionMs = keyRetentionMsOf(parts)
     if (retentionMs < Infinity) await sweepIdleAnswers(member, service.name, retentionMs, closing)
   }
-  let cancel: (() => void) | undefined
-  const schedule = (delayMs: number): void => {
-    if (closing.aborted || member.endError !== undefined) return
-    const run = (): void =>
-      void pass()
-        .catch(reportAs(member, 'remove the expired keys of objects', anyOutage))
-        .then(() => schedule(expiryMs))
-    cancel = member.clock.after(delayMs, run, { background: true })
-  }
-  closing.addEventListener('abort', () => cancel?.())
-  schedule(firstExpiryMs)
+  void member.periodic.repeat({
+    firstAfterMs: firstExpiryMs,
+    everyMs: expiryMs,
+    signal: closing,
+    pass: () => pass().catch(reportAs(member, 'remove the expired keys of objects', anyOutage)),
+  })
 }
 
 function hasElder(owners: ObjectOwners): boolean {

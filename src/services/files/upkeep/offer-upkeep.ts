@@ -19,7 +19,7 @@ import { runAsDuty } from '../../../store/duty.ts'
 export const passEveryMs = 3_600_000
 /** Also the time after which a pass that failed is repeated. */
 export const checkEveryMs = 300_000
-/** Programs that end sooner do no upkeep. */
+/** Programs that end sooner do no upkeep, unless they call `workOff`. */
 export const firstCheckMs = 30_000
 /** Lets the members of one host all go, and a restart pass unnoticed. */
 const hostsSettleMs = 3_000
@@ -44,10 +44,10 @@ export async function offerUpkeep(parts: UpkeepParts, options: UpkeepOptions = {
     if (!member.members().some((other) => other.host === host && other.address !== address)) repair.askSoon()
   }
   const listeners = [member.left.add(onMember), member.joined.add(onMember)]
-  let drained: DrainedHosts | undefined
+  const drained = DrainedHosts.follow(member, () => repair.askSoon())
   try {
-    drained = await DrainedHosts.follow(member, () => repair.askSoon())
     await Promise.all([
+      drained,
       collection.run(
         async () => {
           const last = await readRow(member.engine, 'collected')
@@ -73,7 +73,7 @@ export async function offerUpkeep(parts: UpkeepParts, options: UpkeepOptions = {
   } finally {
     ended.abort()
     for (const remove of listeners) remove()
-    await drained?.close()
+    await (await drained).close()
   }
 }
 
@@ -97,7 +97,6 @@ class Job {
     this.#duty = duty
     this.#ended = ended
     this.#onFailure = onFailure
-    ended.addEventListener('abort', () => this.askSoon())
   }
 
   askSoon(): void {
@@ -105,23 +104,22 @@ class Job {
   }
 
   /** @param isDue - gets the engine's revision after the last `askSoon`; only a pass that began later answers that. */
-  async run(
+  run(
     isDue: (askedRevision: number) => Promise<boolean>,
     pass: (owned: Owned, signal: Signal) => Promise<void>,
   ): Promise<void> {
     const member = this.#member
     const isOffered = (): boolean => !this.#ended.aborted && member.endError === undefined
     let askedRevision = 0
-    for (let waitMs = firstCheckMs; isOffered(); waitMs = checkEveryMs) {
+    const check = async (): Promise<void> => {
       try {
-        await sleep(member.clock, waitMs, this.#asked.signal, { background: true }).catch(() => undefined)
         if (this.#asked.signal.aborted) {
           await sleep(member.clock, hostsSettleMs, this.#ended, { background: true })
           this.#asked = signalSource()
           askedRevision = Infinity
         }
         if (askedRevision === Infinity) askedRevision = await currentRevision(member.engine)
-        if (member.reach.defersToServer || !(await isDue(askedRevision))) continue
+        if (member.reach.defersToServer || !(await isDue(askedRevision))) return
         await runAsDuty(member, dutyKeys[this.#duty], this.#ended, async (owned, signal) => {
           if (await isDue(askedRevision)) await pass(owned, signal)
         })
@@ -130,5 +128,12 @@ class Job {
         if (isOffered()) this.#onFailure?.(this.#duty, error)
       }
     }
+    return member.periodic.repeat({
+      firstAfterMs: firstCheckMs,
+      everyMs: checkEveryMs,
+      signal: this.#ended,
+      wakeSignal: () => this.#asked.signal,
+      pass: check,
+    })
   }
 }

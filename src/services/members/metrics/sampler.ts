@@ -105,6 +105,12 @@ class Sampler {
       await this.#commit(await markDeployments(engine, modules, await first, clock.wallMs()))
       let expiredMs = -Infinity
       for (;;) {
+        // This comes first, since a term may end before its first sample.
+        if (readMs - expiredMs >= expireEveryMs) {
+          expiredMs = readMs
+          await expireSamples(engine, clock.wallMs())
+          await expireMarks(engine, clock.wallMs() - historyKeptMs)
+        }
         const atMs = await this.#untilStepEnds()
         const sampledMs = clock.now() - readMs
         readMs = clock.now()
@@ -121,10 +127,6 @@ class Sampler {
         if (reviews) await this.#deaths.mark(this.#owned, this.#signal)
         const marks = reviews ? await markDeployments(engine, modules, readings, clock.wallMs()) : []
         await this.#commit([...(sample === undefined ? [] : writer.add(sample)), ...marks])
-        if (readMs - expiredMs < expireEveryMs) continue
-        expiredMs = readMs
-        await expireSamples(engine, clock.wallMs())
-        await expireMarks(engine, clock.wallMs() - historyKeptMs)
       }
     } finally {
       for (const remove of listeners) remove()

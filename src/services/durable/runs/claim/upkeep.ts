@@ -51,7 +51,8 @@ export class RunUpkeep {
   )
   readonly #setDividedWorks = dutySetter((module, signal) => {
     const { member, retry } = this.#context
-    retry(() => moveToQueues(this.#context, module, signal)).catch(reportAs(member, 'move runs to their queues'))
+    const moved = retry(() => moveToQueues(this.#context, module, signal))
+    this.#track(moved.catch(reportAs(member, 'move runs to their queues')))
   })
 
   constructor(context: RunContext) {
@@ -69,7 +70,7 @@ export class RunUpkeep {
     if (!isOldest) return this.#resign()
     if (this.#asOldest === undefined) this.#becomeOldest()
     if (this.#asOldest !== undefined) this.#track(this.#asOldest.onCodeChanged())
-    void this.#searchOrphans()
+    this.#track(this.#searchOrphans())
   }
 
   /**

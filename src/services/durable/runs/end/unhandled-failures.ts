@@ -2,8 +2,8 @@
  * Starts the handlers of failures that were stored without them: by a worker whose code declares none yet, or by a caller
  * that has enforced a deadline before the work was first served. Older rows lack them too.
  *
- * One worker of each work that has handlers reads its recent failures. `durable/handled/MODULE` has the time from which the
- * next such worker continues.
+ * One worker of each work that has handlers reads its recent failures. `durable/handled/MODULE` has its progress, so that
+ * the next such worker continues from there, however short the lives of both are.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
 import type { Signal } from '../../../../base/signal.ts'
@@ -24,6 +24,14 @@ const searchEveryMs = sweepEveryMs / 2
 const overlapMs = 30_000
 const runsAtOnce = 128
 
+/** Stored: fields may be added, never renamed. */
+interface Progress {
+  /** The next search begins with the failures of this time. */
+  readonly fromMs: number
+  /** When the last search began. Unset in older rows. */
+  readonly lastBeganMs?: number | undefined
+}
+
 type Parts = HandlerParts & { readonly member: Participant }
 
 /** Runs until the signal aborts. Two members may do this at once. Does not keep the process alive. */
@@ -35,19 +43,17 @@ export async function handleFailuresOf(
 ): Promise<void> {
   const { engine, clock } = parts.member
   const key = `durable/handled/${module}`
-  let fromMs: number | undefined
-  let lastBeganMs: number | undefined
+  let progress: Progress | undefined
   const search = async (): Promise<void> => {
     const beganMs = clock.wallMs()
     const handlers = (await readDeclaration(engine, module)).row?.handlers
     if (handlers === undefined) return
-    fromMs ??= storedTimeOf(await engine.get(key))
+    const { fromMs, lastBeganMs } = (progress ??= progressIn(await engine.get(key)))
     const count = await handleSince(parts, module, handlers, Math.min(fromMs, beganMs - overlapMs), signal)
     // The search after an outage may overtake the commits that have waited for its end, so each period is searched again.
-    if (lastBeganMs !== undefined) fromMs = lastBeganMs - overlapMs
-    lastBeganMs = beganMs
+    progress = { fromMs: lastBeganMs === undefined ? fromMs : lastBeganMs - overlapMs, lastBeganMs: beganMs }
     if (count > 0 && !signal.aborted)
-      await engine.transact({ then: [{ kind: 'put', key, value: encodeRow({ fromMs }) }] })
+      await engine.transact({ then: [{ kind: 'put', key, value: encodeRow(progress) }] })
   }
   while (!signal.aborted && parts.member.endError === undefined) {
     await search().catch(reportAs(engine, 'start failure handlers', anyOutage))
@@ -56,9 +62,12 @@ export async function handleFailuresOf(
   }
 }
 
-function storedTimeOf(row: Row | undefined): number {
-  const fromMs = row && attempt(() => (decodeRow(row) as { readonly fromMs?: unknown }).fromMs)
-  return typeof fromMs === 'number' ? fromMs : 0
+function progressIn(row: Row | undefined): Progress {
+  const { fromMs, lastBeganMs } = (row && attempt(() => decodeRow(row) as Record<string, unknown>)) ?? {}
+  return {
+    fromMs: typeof fromMs === 'number' ? fromMs : 0,
+    lastBeganMs: typeof lastBeganMs === 'number' ? lastBeganMs : undefined,
+  }
 }
 
 /** Resolves to the number of failures that it has read. */

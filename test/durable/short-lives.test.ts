@@ -1,0 +1,126 @@
+/** A row of short lives does what one long life would: all upkeep gets its turn, and nothing is repeated for each life. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { defineWork, join, type System, type Work } from '../../src/cardumen.ts'
+import { entriesBelow } from '../../src/kernel/engine-rows.ts'
+import { isDigest } from '../../src/platform/content-files.ts'
+import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
+import type { ProductScenarioOptions, World } from '../../src/simulator/members/world.ts'
+import { needsPostgres, TestPostgres } from '../support/postgres.ts'
+import { temporaryFolder } from '../support/temporary-folder.ts'
+
+const minuteMs = 60_000
+const functions = { size: (text: string) => text.length }
+const shop = defineWork('shop', functions)
+
+/** The worker lives only while it is asked to. `app` only looks, and `web` lives for one request. */
+class Bed {
+  readonly world: World
+
+  constructor(world: World) {
+    this.world = world
+  }
+
+  async live<Result>(name: string, act: (system: System) => Promise<Result>): Promise<Result> {
+    const system = await this.world.restart(name)
+    const result = await this.world.on(name, async () => {
+      await using _ = system
+      return await act(system)
+    })
+    this.world.crash(name)
+    return result
+  }
+
+  /** Makes a call after each of `count` pauses. */
+  async workOff(work: Work, count = 1, pauseMs = 0): Promise<void> {
+    for (let call = 0; call < count; call++) {
+      await this.world.sleep(pauseMs)
+      const { isIdle } = await this.live('worker', async (system) => {
+        await system.serve(work)
+        return await system.workOff({ forMs: 50_000 })
+      })
+      assert.ok(isIdle)
+    }
+  }
+
+  rowsBelow(prefix: string) {
+    return this.world.on('app', ({ internals }) => entriesBelow(internals.member.engine, prefix))
+  }
+}
+
+function play(director: (bed: Bed) => Promise<void>, options: Partial<ProductScenarioOptions> = {}): Promise<void> {
+  return playOnHosts(
+    async (world) => {
+      for (const name of ['worker', 'web']) {
+        await world.on(name, (system) => system.close())
+        world.crash(name)
+      }
+      await director(new Bed(world))
+    },
+    { members: ['app', 'worker', 'web'], hosts: 1, sites: 1, durationMs: 600 * minuteMs, ...options },
+  )
+}
+
+describe('with nothing but calls of workOff', () => {
+  for (const isDatabase of [false, true])
+    it(`a deleted run's large value leaves the ${isDatabase ? 'database' : 'disk'} within 30 minutes`, () =>
+      play(
+        async (bed) => {
+          await bed.live('web', (web) => web.open(shop).size.with({ key: 'large' }).start('x'.repeat(200_000)))
+          await bed.workOff(shop)
+          await bed.live('web', (web) => web.runs.delete('large'))
+          const stored = async (): Promise<unknown[]> => [
+            ...(await bed.rowsBelow('content-object/')),
+            ...(await bed.world.on('app', ({ internals }) => internals.contents.files.list())).filter(isDigest),
+          ]
+          assert.equal((await stored()).length, 1)
+          await bed.workOff(shop, 6, 5 * minuteMs)
+          assert.deepEqual(await stored(), [])
+        },
+        { isDatabase },
+      ))
+
+  it('files are collected', () =>
+    play(
+      async (bed) => {
+        // A member that only calls leaves this to the others.
+        await bed.live('web', (web) => web.files.put('/notes', 'text'))
+        assert.deepEqual(await bed.rowsBelow('file-upkeep/collected'), [])
+        await bed.workOff(shop)
+        assert.equal((await bed.rowsBelow('file-upkeep/collected')).length, 1)
+      },
+      { rejoin: true },
+    ))
+
+  it('the search for failures without their handler moves on', () =>
+    play(async (bed) => {
+      const failing = { fail: () => assert.fail(), handle: () => undefined }
+      const work = defineWork('shop', failing, { defaults: { functions: { fail: { onFailure: 'handle' } } } })
+      await bed.workOff(work)
+      await bed.live('web', (web) => web.open(work).fail.start())
+      await bed.workOff(work, 5, minuteMs)
+      const before = await bed.rowsBelow('durable/handled/')
+      await bed.workOff(work, 1, minuteMs)
+      assert.deepEqual(await bed.rowsBelow('durable/handled/'), before)
+    }))
+
+  it('the log of changes in PostgreSQL and the answers to requests expire', needsPostgres, async () => {
+    using home = temporaryFolder()
+    await using server = await TestPostgres.start()
+    const call = async (): Promise<void> => {
+      await using system = await join({ home: home.path, engine: server.url })
+      await system.serve(shop)
+      await system.open(shop).size.start('text')
+      await system.workOff({ forMs: 60_000 })
+    }
+    await call()
+    const [{ revision, version } = assert.fail()] = await server.sql<{ revision: string; version: string }>(`
+      with keys as (update cardumen.commits set at = at - interval '6 minutes' returning revision),
+        runs as (update cardumen.run_commits set at = at - interval '6 minutes' returning version)
+      select (select max(revision) from keys) as revision, (select max(version) from runs) as version`)
+    await call()
+    const left = await server.sql(`select revision from cardumen.log where revision <= ${revision}
+      union all select version from cardumen.run_commits where version <= ${version} and answer is not null`)
+    assert.deepEqual(left, [])
+  })
+})
