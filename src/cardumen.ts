@@ -72,6 +72,7 @@ export {
   type Work,
   type WorkClient,
   type WorkDefinition,
+  type AbortedStep,
   type WorkedOff,
   type WorkOffOptions,
   type WorkFunction,

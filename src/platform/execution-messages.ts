@@ -24,6 +24,7 @@ import type {
   RunOrigin,
   StepIdentity,
   Suspension,
+  TimeLeft,
 } from './journal.ts'
 import type { OutputItem } from './run-output.ts'
 import type { JobRequest } from './workers.ts'
@@ -33,6 +34,7 @@ export type ToReplayer =
   | { readonly kind: 'claimed' | 'unpark'; readonly origin: RunOrigin }
   | { readonly kind: 'arrival'; readonly arrival: Arrival }
   | { readonly kind: 'cancel'; readonly reason: CancelReason }
+  | { readonly kind: 'time left'; readonly timeLeft: TimeLeft }
 
 /** An attempt with a time limit is about to begin. */
 export interface Timing {
@@ -108,6 +110,7 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
     run.attempt,
     run.earlierEvents,
     run.attemptLimit,
+    run.timeLeft,
   ]
   while (args.at(-1) === undefined) args.pop()
   const job: JobRequest = terms === undefined ? [moduleUrl, functionName, args] : [moduleUrl, functionName, args, terms]
@@ -145,6 +148,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     attempt: args[13],
     earlierEvents: args[14],
     attemptLimit: args[15],
+    timeLeft: args[16],
   } as RunHistory
 }
 

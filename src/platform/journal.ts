@@ -321,6 +321,22 @@ export interface AttemptLimit {
   readonly isLast: boolean
 }
 
+/** The time of a worker that must leave, as in `workOff`. */
+export interface TimeLeft {
+  /** The whole time of that call, and so probably of the next. */
+  readonly forMs: number
+  /** Until then anything begins, since no call could give it much more time. */
+  readonly earlyUntilMs: number
+  readonly cutOffAtMs: number
+  /** The run was claimed early, so its first bodies begin however long the replay takes. */
+  readonly isEarly: boolean
+}
+
+/** Whether an attempt with this limit fits a whole call, but not the rest of this one. */
+export function fitsOnlyNextCall(time: TimeLeft, timeoutMs: number, nowMs: number): boolean {
+  return timeoutMs <= time.forMs && nowMs > time.earlyUntilMs && nowMs + timeoutMs > time.cutOffAtMs
+}
+
 /** What a thread needs to know of a run. */
 export interface RunHistory {
   readonly key: string
@@ -362,6 +378,7 @@ export interface RunHistory {
   readonly attempts?: number | undefined
   readonly startedAtMs?: number | undefined
   readonly attemptLimit?: AttemptLimit | undefined
+  readonly timeLeft?: TimeLeft | undefined
   /**
    * How often the run has continued, counted from 0 or from the run's instance. It is part of the keys of the steps.
    */
@@ -486,6 +503,8 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly isBackingOff?: true
       /** The thread has kept the function under `executionId`. */
       readonly isWarm?: boolean
+      /** A step with this `timeoutMs` has not begun, because it fits only the next call (`TimeLeft`). */
+      readonly needsMs?: number
       /** The execution has not ended. */
       readonly isParked?: true
       /** Code of the function may still have been working. */
@@ -559,6 +578,8 @@ export interface Execution {
   runningBodies?(): Promise<readonly RunningBody[]>
   /** Lets the running steps finish and begins no others; the execution then ends as `suspended`. */
   drain(): void
+  /** Replaces `timeLeft` of the request. */
+  limitTime(timeLeft: TimeLeft): void
   /** Aborts the signals of the running steps. No event follows. */
   abandon(): void
 }

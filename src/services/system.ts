@@ -154,6 +154,8 @@ export class System implements AsyncDisposable {
   }
   #servingCount = 0
   #workOff: WorkOff | undefined
+  /** Set once `workOff` was called, and resolves when it has answered. No close takes longer than that. */
+  #workedOff: Promise<unknown> | undefined
   #files: Files | undefined
   #directory: Directory | undefined
   #runs: Runs | undefined
@@ -341,7 +343,7 @@ export class System implements AsyncDisposable {
   /**
    * For a process that must end, such as a cron route or a Lambda: does what a permanent worker would do now for the works
    * that are served here, and then **closes the system**. It waits for what comes due within `forMs`, and hands back what
-   * it cannot finish. Calls at the same time share one answer, within the shortest of their times.
+   * it cannot finish. It answers in time even if the database does not. Calls at the same time share one answer, within the shortest of their times.
    * @throws CardumenError `option-invalid`, also if nothing is served; `closed`; and what the engine throws.
    */
   async workOff(options: WorkOffOptions): Promise<WorkedOff> {
@@ -356,7 +358,8 @@ export class System implements AsyncDisposable {
         throw new CardumenError('option-invalid', 'workOff was called in a process that serves no work.', {
           hint: 'Call "await system.serve(work)" first.',
         })
-      this.#workOff = this.#wiring.workOff(forMs, (closing) => this.close(closing))
+      this.#workOff = this.#wiring.workOff(forMs, (closing) => this.#memberships.close(closing))
+      this.#workedOff = this.#workOff.answer.catch(() => undefined)
     } else this.#workOff.limit(forMs)
     try {
       return await this.#workOff.answer
@@ -967,7 +970,8 @@ export class System implements AsyncDisposable {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkCloseOptions(options)
-    await this.#memberships.close(options)
+    const closed = this.#memberships.close(options)
+    await (this.#workedOff === undefined ? closed : Promise.race([closed, this.#workedOff]))
   }
 
   [Symbol.asyncDispose](): Promise<void> {

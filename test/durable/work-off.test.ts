@@ -318,9 +318,9 @@ describe('workOff', () => {
       assert.equal((await bed.describe('a')).state, 'done')
     }))
 
-  it('hands back a step that does not fit, charges no crash, and reports the third time', () =>
+  it('hands back a step that does not fit, and only reports the third time if the run may survive more crashes', () =>
     play(async (bed) => {
-      await bed.start('a', [{ kind: 'step', ms: 8_000 }], { crashes: 2 })
+      await bed.start('a', [{ kind: 'step', ms: 8_000 }], { crashes: 7 })
       const problems: (string | undefined)[] = []
       for (let life = 0; life < 6; life++) {
         const { isIdle, nextAtMs = Infinity } = await bed.workOff(4_000)

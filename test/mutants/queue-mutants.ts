@@ -79,8 +79,8 @@ const workerBugs: typeof bugs = [
     name: 'workers-interrupted-job-loses-slot',
     breaks: 'The next job of a group begins before an interrupted one has continued.',
     file: 'src/services/durable/runs/state/run-transactions.ts',
-    find: '{ isInterrupted: true }',
-    replace: '{}',
+    find: '{ isInterrupted: true, ',
+    replace: '{ ',
   },
   {
     name: 'workers-interrupted-job-goes-last',

@@ -10,5 +10,9 @@ export async function serveExpenses(system: System): Promise<void> {
 export async function handler(): Promise<WorkedOff> {
   await using system = await join({ engine: process.env['DATABASE_URL'] })
   await serveExpenses(system)
-  return await system.workOff({ forMs: 50_000 })
+  const answer = await system.workOff({ forMs: 50_000 })
+  if (answer.stillRunning === undefined) return answer
+  // Another call repeats these steps. If this process were frozen and used again, they would overwrite its work.
+  console.error('These steps have ignored their signals, so the process ends:', answer.stillRunning)
+  process.exit(1)
 }

@@ -24,6 +24,7 @@ import type {
   RunningBody,
   RunOrigin,
   Suspension,
+  TimeLeft,
 } from '../../../platform/journal.ts'
 import {
   attemptTimedOut,
@@ -177,6 +178,10 @@ export class JobExecution implements Execution, PoolRun {
     // A run that has had to wait for a thread would begin too late.
     if (this.#problem !== undefined && this.withdraw()) this.#events.onEnd(dueAtOnce([]))
     else this.#tell({ kind: 'drain' })
+  }
+
+  limitTime(timeLeft: TimeLeft): void {
+    this.#tell({ kind: 'time left', timeLeft })
   }
 
   abandon(): void {

@@ -19,6 +19,7 @@ async function withOpenClaim(): Promise<{ claimer: Claimer; answer: (claimed: Cl
     offer: { has: () => true, workOf: () => ({ slots: { count: slots } }) },
   }
   const table = {
+    unfitRoutesOf: () => undefined,
     roomFor: () => ({ runsMax: slots, fullQueues: [] }),
     claim: () => (claim = Promise.withResolvers()).promise,
   }

@@ -136,13 +136,17 @@ export class Claimer {
     isUnbounded: boolean,
   ): Offer {
     const { member, workerKey, offer: code } = this.#context
+    const unfit = this.#table.unfitRoutesOf(module)
+    // Those runs keep their places only as runs of `others`, which lacks a member that was blocked.
+    const isMissing = unfit !== undefined && !others.some(({ workers }) => workers?.includes(member.address))
     const { runsMax, fullQueues, isAhead } = this.#table.roomFor(module, queue, { mayHold: true })
     this.#fullQueues = fullQueues
+    const accepted = this.#refusedRoutes.size === 0 ? routes : without(routes, [...this.#refusedRoutes])
     const wanted = hasPeers && isUnbounded ? Math.min(runsMax, this.#lastCount + 1) : runsMax
     return {
       module,
       queues: without(queues, fullQueues),
-      routes: this.#refusedRoutes.size === 0 ? routes : without(routes, [...this.#refusedRoutes]),
+      routes: unfit === undefined ? accepted : without(accepted, unfit),
       worker: member.address,
       whilePresent: workerKey,
       nowMs: member.clock.wallMs(),
@@ -150,7 +154,7 @@ export class Claimer {
       // A lone run fills a claim for one. This worker would then claim again and wake another, both in vain.
       hasMoreRoom: wanted === 1 && runsMax > 1,
       afterQueue: this.#lastQueue,
-      others,
+      others: isMissing ? [...others, { module, queues, routes, slots: runsMax }] : others,
       label: labelOf(version, isAhead),
       // A job that may be held has not begun, and must not count as if it had.
       marked: isAhead ? [] : (code.workOf(module, queue)?.withSteps ?? []),

@@ -40,7 +40,7 @@ export function executionOf(history: RunHistory, thread: ReplayThread): ThreadEx
 }
 
 class FirstCall implements ThreadExecution {
-  readonly #history: RunHistory
+  #history: RunHistory
   readonly #thread: ReplayThread
   #replayer: Replayer | undefined
   #timer: AttemptTimer | undefined
@@ -53,6 +53,7 @@ class FirstCall implements ThreadExecution {
   #readings: Readings | undefined
   #output: OutputWriter | undefined
   #isEnded = false
+  #onOutlived: (() => void) | undefined
 
   constructor(history: RunHistory, thread: ReplayThread) {
     this.#history = history
@@ -123,7 +124,9 @@ class FirstCall implements ThreadExecution {
   }
 
   onMessage(message: ToReplayer): void {
-    this.#needReplayer().onMessage(message)
+    if (message.kind === 'time left' && this.#replayer === undefined)
+      this.#history = { ...this.#history, timeLeft: message.timeLeft }
+    else this.#needReplayer().onMessage(message)
   }
 
   onStrayError(error: Error, context: StepContext | undefined): boolean {
@@ -134,7 +137,9 @@ class FirstCall implements ThreadExecution {
     this.#output?.flush()
     this.#isEnded = true
     this.#timer?.close()
-    this.#replayer?.close()
+    if (this.#replayer !== undefined) this.#replayer.close()
+    else if (this.#called !== undefined && this.#returned === undefined)
+      this.#onOutlived ??= this.#thread.onOutliving?.()
   }
 
   async #call(target: DurableFunction): Promise<void> {
@@ -144,6 +149,7 @@ class FirstCall implements ThreadExecution {
     } catch (error) {
       this.#returned = { error }
     }
+    this.#onOutlived?.()
     if (this.#replayer !== undefined) this.#replayer.onReturned(this.#returned)
     // Code that the function has not awaited may still ask for a step in this turn.
     else inSharedTurn(this.#thread.clock, () => this.#conclude())

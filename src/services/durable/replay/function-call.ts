@@ -172,6 +172,7 @@ export class FunctionCall {
   readonly #caller: Caller
   readonly #carried: Uint8Array | undefined
   #hasCausedRejection = false
+  #onOutlived: (() => void) | undefined
   /** By explicit child key, the ids of the steps that have called that child, and may still await it. */
   #callsByKey: Map<string, { readonly ids: Set<string>; readonly isShared: boolean }> | undefined
 
@@ -236,7 +237,13 @@ export class FunctionCall {
     return isRefusalOfRun(error) ? error : undefined
   }
 
+  /** A function with steps stands still from here on, but one without them is the work itself. */
+  onClosed(): void {
+    if (this.returned === undefined && this.askedCount === 0) this.#onOutlived ??= this.#caller.onOutliving()
+  }
+
   onReturned(returned: Returned): void {
+    this.#onOutlived?.()
     if (this.returned === undefined) {
       this.returned = returned
       this.changePhase({ kind: 'error' in returned ? 'threw' : 'returned' })

@@ -140,6 +140,8 @@ interface Activity {
   hasReturned?: boolean
   /** The function has got the cancellation instead of its outcome, but the cleanup waits for it. */
   isCancelled?: boolean
+  /** Set once a body was aborted. Called when it has ended. */
+  onOutlived?: (() => void) | undefined
 }
 
 /** Unlike a private field, this key can be read through a proxy of the context or an object that inherits from it. */
@@ -196,6 +198,8 @@ export interface LiveContext {
   origin(): RunOrigin | undefined
   /** An attempt is about to begin. */
   onAttempt(step: StepIdentity): void
+  /** As in `ReplayThread`. */
+  onOutliving(step?: string): (() => void) | undefined
   traceContext(): TraceContext | undefined
   send(message: FromReplayer): void
   /** There may be something to do in the next turn. */
@@ -591,6 +595,7 @@ export class LiveSteps {
       if (isInDoubt || (isLatest && request.isTransaction === true)) this.noteDoubt(step, isInDoubt)
       if (this.#stop(step, activity) && activity.isCutOff !== true) this.#onAttemptFailed(step, request, attempt, error)
     }
+    activity.onOutlived?.()
     step.results?.onEnded(activity)
     this.#forget(activity)
   }
@@ -832,7 +837,11 @@ export class LiveSteps {
   #stop(step: PendingStep, activity: Activity, abortReason?: Error): boolean {
     if (this.running.get(step) !== activity) return false
     this.running.delete(step)
-    if (abortReason !== undefined) (activity.source ??= signalSource()).abort(abortReason)
+    if (abortReason !== undefined) {
+      if (step.request.type === 'step') activity.onOutlived = this.#context.onOutliving(step.identity.name)
+      activity.source ??= signalSource()
+      activity.source.abort(abortReason)
+    }
     if (activity.cancelTimer !== undefined) {
       activity.cancelTimer()
       this.#context.send({ kind: 'timed', id: step.id })

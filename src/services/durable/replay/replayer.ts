@@ -109,6 +109,8 @@ export interface ReplayThread extends CallThread {
   rehearse?(step: Step, call: () => void): void
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
+  /** Reports a body, or without a name the function, that goes on after its abort. Call the result when it has ended. */
+  readonly onOutliving?: (step?: string) => () => void
   /** @param replayer - set if the execution had one. */
   onEnd(end: ReplayEnd, replayer?: Replayer): void
 }
@@ -215,6 +217,7 @@ export class Replayer {
       run: this,
       origin: () => this.#origin,
       onAttempt: (step) => this.#output?.onBegin(step),
+      onOutliving: (step) => this.#thread.onOutliving?.(step),
       send,
       thread: () => this.#thread,
       recorded: () => this.#recorded,
@@ -390,6 +393,9 @@ export class Replayer {
         this.#cancelReason ??= message.reason
         if (this.#cleanup !== undefined) this.#send({ kind: 'cancelling' })
         break
+      case 'time left':
+        this.#residency.timeLeft = message.timeLeft
+        return
       case 'drain':
         this.#residency.isDraining = true
     }
@@ -460,6 +466,7 @@ export class Replayer {
     this.#cancelGrace?.()
     this.#call.plainAwaits.close()
     this.#cleanup?.close()
+    if (this.#target !== undefined) this.#call.onClosed()
     if (!this.#live.isRunning) return
     this.#live.abort(endOf(this.#history.key))
   }
@@ -1076,7 +1083,7 @@ export class Replayer {
     for (const step of live.waitingByTime()) {
       if (wouldOvertake(step) || this.#isDroppedByFailure(step)) continue
       if (this.#endsLoopAt(step)) return
-      if (!mayBegin(step) || this.#isHeldBack(step)) continue
+      if (!mayBegin(step) || this.#isHeldBack(step, nowMs)) continue
       live.advance(step, nowMs, isListening(step))
       // The step's next message decides whether it still comes before the other waits.
       if (live.refusedCount > refusedBefore) return this.#turns.soon()
@@ -1095,13 +1102,14 @@ export class Replayer {
     return !this.#resumesAfterFailure(step)
   }
 
-  #isHeldBack(step: PendingStep): boolean {
+  #isHeldBack(step: PendingStep, nowMs: number): boolean {
     const { request, cancellation, tracked, latest } = step
     const isUndoableCall = request.type === 'call' && cancellation !== undefined && hasUndo(step)
     if (this.#call.returned !== undefined && mayHaveLost(tracked) && !isUndoableCall) return true
     const awaitsCancellation = this.#isShielding && cancellation === undefined
     if (awaitsCancellation && !isShielded(step, this.#recorded.unasked !== undefined)) return true
     if (this.#pending.awaitsStraggler(step)) return true
+    this.#residency.drainUnlessFits(step, nowMs, !this.#isPastRecords)
     // The next owner could not run a `once` step that is recorded as begun.
     return this.#residency.isDraining && request.type === 'step' && latest?.kind !== 'began'
   }
@@ -1121,8 +1129,10 @@ export class Replayer {
     if (this.#isCuttingOff) return this.#endTimedOut()
     const problem = wakeAtMs === 0 ? undefined : this.#call.plainAwaits.problem
     if (wakeAtMs !== 0 && problem === undefined) this.#residency.onAsleep()
+    const { needsMs } = this.#residency
     this.#end({
       ...this.#suspension(wakeAtMs),
+      ...(needsMs !== undefined && { needsMs }),
       isWarm: wakeAtMs !== 0 && this.#keepWarm(),
       ...(problem !== undefined && { problem }),
     })

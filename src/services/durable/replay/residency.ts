@@ -4,13 +4,14 @@
  * - A run with a short journal is *suspended* at once: its execution ends, and the next one replays it.
  * - A run with a long journal *lingers* first, and its function is then kept *warm* (`warm-runs.ts`).
  * - A run whose code may be working between steps is *parked*: it gives up its slot, and its execution stays.
- * - A *draining* run begins no more bodies, and is suspended when the running ones have ended.
+ * - A *draining* run begins no more bodies, and is suspended when the running ones have ended. A run also drains
+ *   when it comes to a body that fits only the next call of `workOff`.
  */
 import type { FromReplayer } from '../../../platform/execution-messages.ts'
-import type { RunHistory, Suspension } from '../../../platform/journal.ts'
+import { fitsOnlyNextCall, type RunHistory, type Suspension, type TimeLeft } from '../../../platform/journal.ts'
 import type { FunctionCall } from './function-call.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import { isOnce, type PendingStep } from './live-steps.ts'
+import { dueMsOf, isBackingOff, isOnce, type PendingStep } from './live-steps.ts'
 import { labelOf } from './step-requests.ts'
 import { activityHostKey, sharedByCopies } from './step.ts'
 import type { Turns } from './replay-timer.ts'
@@ -47,6 +48,9 @@ const active: State = { kind: 'active' }
 
 export class Residency {
   isDraining = false
+  timeLeft: TimeLeft | undefined
+  /** The `timeoutMs` of the body that has made the run drain. */
+  needsMs: number | undefined
   #state = active
   #hasOnceSteps = false
   readonly #run: Resident
@@ -57,6 +61,22 @@ export class Residency {
 
   get isCheapToReplay(): boolean {
     return this.#run.writer.recordCount <= cheapReplayEntriesMax
+  }
+
+  /**
+   * Call this before a waiting step advances.
+   * @param isFirst - the function has got no new outcome in this execution.
+   */
+  drainUnlessFits(step: PendingStep, nowMs: number, isFirst: boolean): void {
+    const { timeLeft } = this
+    const { request, latest, cancellation } = step
+    if (timeLeft === undefined || this.isDraining || request.type !== 'step' || request.timeoutMs === undefined) return
+    if (timeLeft.isEarly && isFirst && (step.isInherited || !isBackingOff(step))) return
+    const hasAttemptLeft = latest?.kind === 'attempt' ? latest.attempt < request.attempts : latest === undefined
+    const wouldBegin = hasAttemptLeft && dueMsOf(step) <= nowMs && (cancellation === undefined || step.mustResume)
+    if (wouldBegin !== true || !fitsOnlyNextCall(timeLeft, request.timeoutMs, nowMs)) return
+    this.isDraining = true
+    this.needsMs = request.timeoutMs
   }
 
   /** @param isBusy - a body, a commit or code of the function is in progress, so the run must stay. */
@@ -107,6 +127,7 @@ export class Residency {
   }
 
   onResumed(): void {
+    this.timeLeft = this.#run.history().timeLeft
     this.#state = active
   }
 

@@ -3,9 +3,11 @@ import { type Address, memberOf } from '../../../../base/identifiers.ts'
 import type { RunEntry } from '../../../../platform/run-store.ts'
 import { takingOutOf } from '../control/bulk-changes.ts'
 import { afterMemberLoss, afterRestore } from '../decide/owner-decisions.ts'
-import type { RunContext } from '../execute/run-record.ts'
+import type { CutOff } from '../execute/owned-run.ts'
+import { isOneAtATime, type RunContext } from '../execute/run-record.ts'
 import { afterLostClaimAhead, interruptedState, outOfQueue, unclaimedRow, updateOf } from '../state/run-transactions.ts'
-import { afterCutOff } from '../state/crash-counts.ts'
+import { afterCutOff, isOutOfCalls, unfitTextOf } from '../state/crash-counts.ts'
+import { ownPriorityOf } from '../state/run-facts.ts'
 import { isCancelAsked } from '../state/run-parts.ts'
 import { type RunRow, type StoredRun, writtenRowOf } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
@@ -42,11 +44,34 @@ export function orphanedRow(run: StoredRun, entry: RunEntry, isOfBackup: boolean
  * Undefined for a begun run with the option `crashes: 1`, which must never be executed twice. It stays with its owner, and is
  * then stopped as if that had crashed.
  */
-export function handedBackRow(run: StoredRun, entry: RunEntry, hasBegun: boolean): RunRow | undefined {
+export async function handedBackRow(
+  context: RunContext,
+  run: StoredRun,
+  entry: RunEntry,
+  cutOff: CutOff | undefined,
+): Promise<RunRow | undefined> {
   const { row } = run
-  if (hasBegun)
-    return row.crashes === 1 ? undefined : { ...row, ...afterCutOff(row, 'member'), state: interruptedState(row) }
+  if (cutOff !== undefined) return row.crashes === 1 ? undefined : await cutOffRow(context, row, cutOff)
   const written = writtenRowOf(entry)
   if (run.isAhead === true) return unclaimedRow(run, written)
   return { ...row, versions: written.versions, hasSteps: written.hasSteps, state: interruptedState(row) }
+}
+
+/**
+ * A run that has had only the rest of a call of `workOff` goes first in the next, and so gets all of that. One that has
+ * had a whole call goes behind all other work, unless its queue promises an order, and the third time it stops.
+ */
+async function cutOffRow({ engine, member }: RunContext, before: RunRow, { call, isEnding }: CutOff): Promise<RunRow> {
+  const row = { ...before, ...afterCutOff(before, call === undefined ? 'member' : 'call') }
+  const { cutOffs, job } = row
+  const nowMs = member.clock.wallMs()
+  if (call === undefined || cutOffs === undefined) return { ...row, state: interruptedState(row) }
+  if (call === 'rest') return { ...row, state: interruptedState(row, Infinity) }
+  if (isOutOfCalls(row)) {
+    if (isEnding) return { ...row, cutOffs: { ...cutOffs, isFinal: true }, state: interruptedState(row) }
+    // The cleanup after a cancellation may fit, so it begins with a new count.
+    return { ...row, cutOffs: undefined, state: enter.stopped(nowMs, unfitTextOf(row), { mayCleanUp: true }) }
+  }
+  if (job !== undefined && (await isOneAtATime(engine, job))) return { ...row, state: interruptedState(row, Infinity) }
+  return { ...row, state: enter.ready('release', nowMs, { ownPriority: ownPriorityOf(row) }) }
 }

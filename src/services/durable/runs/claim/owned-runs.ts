@@ -44,11 +44,12 @@ import {
   type RunRow,
   writtenRowOf,
 } from '../state/rows.ts'
+import type { ShortLife } from '../state/short-life.ts'
 import { enter } from '../state/transitions.ts'
 import { ClaimPause } from './claim-pause.ts'
 import { handedBackRow, releaseOrphan } from './orphans.ts'
 import { returnOf, returnOfHeld } from './returns.ts'
-import { type ClaimedRun, OwnedRun } from '../execute/owned-run.ts'
+import { type ClaimedRun, type CutOff, OwnedRun } from '../execute/owned-run.ts'
 import { ParkedExecutions } from '../execute/parked-executions.ts'
 import { PeerLoads } from './peer-loads.ts'
 import type { RunContext } from '../execute/run-record.ts'
@@ -132,7 +133,10 @@ export class RunTable implements OwnRuns {
   #isWorkPaused: boolean
   #pause: ClaimPause | undefined
   /** The runs that had begun when this member closed. Undefined unless it may have owned a run then. */
-  #cutOffKeys: Set<string> | undefined
+  #cutOffs: Map<string, CutOff> | undefined
+  #isClosed = false
+  /** The modules for which a claimer has made an offer. */
+  readonly #offeredModules = new Set<string>()
   #closerKey: string | undefined
 
   constructor(context: RunContext) {
@@ -564,6 +568,22 @@ export class RunTable implements OwnRuns {
     this.#pause = undefined
   }
 
+  /** From now on, nothing begins that would fit only a later call of `workOff`. Call it again when the time has changed. */
+  limitTime(shortLife: ShortLife): void {
+    this.#context.shortLife = shortLife
+    for (const { run } of this.#places.values()) run?.onTimeLimited()
+  }
+
+  /** The routes that an offer must leave out for lack of time. Undefined outside of `workOff`. Call it for every offer. */
+  unfitRoutesOf(module: string): readonly string[] | undefined {
+    const { shortLife } = this.#context
+    if (!this.#offeredModules.has(module)) {
+      this.#offeredModules.add(module)
+      shortLife?.onFirstOffer()
+    }
+    return shortLife?.unfitRoutes
+  }
+
   /** Takes no more runs, and resolves when all are given up. */
   async drain(): Promise<void> {
     this.#isDraining = true
@@ -581,10 +601,13 @@ export class RunTable implements OwnRuns {
 
   /** Aborts the runs that are left. They stay this member's until `handBack`, or until its lease ends. */
   close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
     this.#isDraining = true
-    if (this.#places.size + this.#promisedPlaces > 0) this.#cutOffKeys = new Set()
+    if (this.#places.size + this.#promisedPlaces > 0) this.#cutOffs = new Map()
     for (const [key, { run, work }] of this.#places) {
-      if (run?.hasBegun === true) this.#cutOffKeys?.add(key)
+      const cutOff = run?.cutOff
+      if (cutOff !== undefined) this.#cutOffs?.set(key, cutOff)
       work?.reserve?.close()
       run?.abandon()
     }
@@ -597,18 +620,20 @@ export class RunTable implements OwnRuns {
    */
   async handBack(): Promise<void> {
     const { member } = this.#context
-    const cutOffKeys = this.#cutOffKeys
-    if (cutOffKeys === undefined || member.endError !== undefined) return
-    const handing = this.#handBack(cutOffKeys).catch(reportAs(member, 'hand its runs back', anyOutage))
+    const cutOffs = this.#cutOffs
+    if (cutOffs === undefined || member.endError !== undefined) return
+    const handing = this.#handBack(cutOffs).catch(reportAs(member, 'hand its runs back', anyOutage))
     await settlesWithin(member.clock, handBackMsMax, handing)
   }
 
-  async #handBack(cutOffKeys: ReadonlySet<string>): Promise<void> {
-    const { member, engine } = this.#context
+  async #handBack(cutOffs: ReadonlyMap<string, CutOff>): Promise<void> {
+    const { member, engine, reports } = this.#context
+    let hasStopped = false
     const release = async (entry: RunEntry): Promise<boolean> => {
       if (entry.key === this.#closerKey) return true
       const run = readableRunOf(entry)
-      const row = run && handedBackRow(run, entry, cutOffKeys.has(run.key))
+      const row = run && (await handedBackRow(this.#context, run, entry, cutOffs.get(run.key)))
+      hasStopped ||= row?.state.kind === 'stopped'
       return run === undefined || row === undefined || (await releaseOrphan(this.#context, run, row))
     }
     await Promise.allSettled(this.#openClaims)
@@ -619,6 +644,7 @@ export class RunTable implements OwnRuns {
         entries.push(...page)
       isComplete = (await Promise.all(entries.map(release))).every(Boolean)
     }
+    if (hasStopped) await reports.close()
   }
 }
 

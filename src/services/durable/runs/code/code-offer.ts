@@ -7,6 +7,7 @@
  * until the system's first run is started, or a work is served.
  */
 import { reportAs } from '../../../../base/background-errors.ts'
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { coalesced } from '../../../../base/coalesced.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { engineOutage } from '../../../../base/temporary-errors.ts'
@@ -14,6 +15,7 @@ import type { Capability } from '../../../../kernel/capabilities/capability.ts'
 import { followKeys, type Following } from '../../../../kernel/follow-prefix.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
+import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import type { Execute } from '../../../../platform/journal.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
@@ -33,6 +35,8 @@ import type { Versions } from './module-versions.ts'
 
 /** How often a member checks whether the files of a missing module have arrived. */
 const filesPollMs = 2_000
+/** `serve` waits this long for an engine that has stopped answering in the middle of it. */
+const publishMsMax = 30_000
 
 export interface OfferOptions {
   readonly bundles: Bundles
@@ -84,8 +88,20 @@ export class CodeOffer {
   #isInUse = false
   #isLeaving = false
   readonly #execute: Execute = (run, events) => this.threads?.execute(run, events)
+  /** Resolves at the next write that finds the disk full. */
+  #diskFull = Promise.withResolvers<void>()
+  readonly #retry: Retry = (work) =>
+    this.#options.retry(() =>
+      work().catch((error: unknown) => {
+        if (isCardumenError(error, 'disk-full')) {
+          this.#diskFull.resolve()
+          this.#diskFull = Promise.withResolvers()
+        }
+        throw error
+      }),
+    )
   readonly #publishNext = coalesced(
-    () => (this.#options.closed.aborted ? undefined : this.#options.retry(() => this.#publish())),
+    () => (this.#options.closed.aborted ? undefined : this.#retry(() => this.#publish())),
     (error) => this.#member.background.report('publish the code that it offers', error),
   )
 
@@ -97,6 +113,7 @@ export class CodeOffer {
     this.#declarer = new Declarer({
       ...options,
       member,
+      retry: this.#retry,
       order: options.versions.order,
       works: () => this.#publishedWorks,
     })
@@ -136,7 +153,11 @@ export class CodeOffer {
     void this.review()
   }
 
-  /** Resolves when other members can see that this member serves the work. @throws CardumenError from the engine. */
+  /**
+   * Resolves when other members can see that this member serves the work. On a full disk it resolves at once, and the
+   * work is offered when there is room: a worker on demand must get to its `workOff`, and a permanent one must not end.
+   * @throws CardumenError from the engine.
+   */
   async add(work: LocalWork): Promise<void> {
     await request(this.#member, { subject: `serve ${work.url}` }, async (progress) => {
       await this.#declarer.beforeServing(work, (path) => {
@@ -148,7 +169,8 @@ export class CodeOffer {
     this.#warnOfDroppedQueues(work)
     this.#servedWorks.add(work)
     this.#onInUse()
-    await this.#onWorksChanged()
+    const offered = Promise.race([this.#diskFull.promise, this.#onWorksChanged()])
+    await settlesWithin(this.#member.clock, publishMsMax, offered)
   }
 
   #warnOfDroppedQueues({ url, version, queues }: LocalWork): void {

@@ -102,7 +102,7 @@ export class CancelRequests {
     this.#guard = guard
   }
 
-  /** A stopped run has no code that could clean up, so it always ends at once. */
+  /** Most stopped runs have no code that could clean up, and so end at once. */
   async store(key: string, runId?: string): Promise<boolean> {
     const { engine, clock } = this.#parts.member
     for (;;) {
@@ -119,7 +119,8 @@ export class CancelRequests {
           if (endOf(child.row)?.kind !== 'done') await this.store(child.key)
       if (hasEnded(state)) return state.kind === 'cancelled'
       if (run.row.endedAs !== undefined && !this.#isForced) return run.row.endedAs.kind === 'cancelled'
-      const hasNoCleanup = state.kind === 'stopped' || (state.kind !== 'running' && isUntouched(run.row))
+      const lacksCode = state.kind === 'stopped' && state.mayCleanUp !== true
+      const hasNoCleanup = lacksCode || (state.kind !== 'running' && isUntouched(run.row))
       if (this.#isForced || hasNoCleanup) {
         if (await endAtOnce(this.#parts, run, this.#guard)) this.#onStored([run])
       } else if ((await this.#guard.transact(deliveryOf(run, cancelItem, clock.wallMs()))).succeeded) {

@@ -13,7 +13,14 @@ import { outcomeKeyOf } from '../../journal/entries.ts'
 import { concernsUndo } from '../../journal/undo-ledger.ts'
 import { awakeMsMax } from '../../replay/activities.ts'
 import { delayedState, interruptedState } from '../state/run-transactions.ts'
-import { crashesDefault, crashesLeftOf, crashesOf, isSuspect, memberLossesOf } from '../state/crash-counts.ts'
+import {
+  crashesDefault,
+  crashesLeftOf,
+  crashesOf,
+  isSuspect,
+  keptCutOffs,
+  memberLossesOf,
+} from '../state/crash-counts.ts'
 import { failureTextOf } from '../state/run-failure-text.ts'
 import { encodePage } from '../state/journal-page.ts'
 import { inboxPrefix, pagePartOf, type TokenRow, tokenWriteOf } from '../state/run-parts.ts'
@@ -106,15 +113,20 @@ export function appended(
   entries: readonly StoredEntry[],
   version: string,
 ): { readonly row: DraftRow; readonly parts: PartWrite[] } {
-  // Each execution notes again that its undo begins, so that is no progress since a crash.
-  const isProgress =
-    entries.length === 0 || !entries.every((entry) => entry.kind === 'undo' && entry.note === 'undoing')
+  const isProgress = entries.length === 0 || showsProgress(entries)
   const row: DraftRow = { ...before, losses: isProgress ? 0 : before.losses }
   if (row.wasSpared === true) row.wasSpared = undefined
   const { versions } = before
   if (versions.at(-1) !== version)
     row.versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]
-  return { row, parts: entries.length === 0 ? [] : addEntries(row, entries) }
+  const parts = entries.length === 0 ? [] : addEntries(row, entries)
+  if (!isProgress) row.cutOffs = keptCutOffs(before, row)
+  return { row, parts }
+}
+
+/** Each execution notes again that its undo begins, so that is no progress since a crash or a cut-off. */
+export function showsProgress(entries: readonly StoredEntry[]): boolean {
+  return entries.some((entry) => entry.kind !== 'undo' || entry.note !== 'undoing')
 }
 
 /** Like `appended`, for entries that no code has produced. */

@@ -12,7 +12,7 @@ import type { Signal } from '../../../../base/signal.ts'
 import { Wakeup } from '../../../../base/wakeup.ts'
 import type { Member } from '../../../../kernel/member.ts'
 import type { Owned, Settled } from '../../../../kernel/ownership.ts'
-import type { Condition } from '../../../../platform/engine.ts'
+import type { Condition, Engine } from '../../../../platform/engine.ts'
 import type {
   Arrival,
   CancelReason,
@@ -24,7 +24,7 @@ import type {
   Suspension,
 } from '../../../../platform/journal.ts'
 import type { OutputItem } from '../../../../platform/run-output.ts'
-import type { PartWrite, QueueSettings, RunPart, RunPut, RunWrite } from '../../../../platform/run-store.ts'
+import type { PartWrite, RunPart, RunPut, RunWrite } from '../../../../platform/run-store.ts'
 import type { Retry } from '../../../../store/retry.ts'
 import { encodeRow } from '../../../../store/row-formats.ts'
 import { inlineBytesMax, type StoredValue } from '../../../contents/interface.ts'
@@ -59,6 +59,7 @@ import {
   cancelsChildren,
   commitsOf,
   type ReleaseFields,
+  showsProgress,
 } from '../decide/owner-decisions.ts'
 import type { RunStores } from '../create/key-reuse.ts'
 import { receiptsBefore } from '../wait/inbox-messages.ts'
@@ -80,6 +81,7 @@ import {
   generationOf,
   hasEnded,
   type InboxItem,
+  type JobPlacement,
   notificationPrefixOf,
   queueOf,
   type RunRow,
@@ -89,6 +91,7 @@ import {
 } from '../state/rows.ts'
 import { readSeal } from '../state/seals.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
+import type { ShortLife } from '../state/short-life.ts'
 import { usedTokenParts } from '../wait/run-tokens.ts'
 import { type Details, enter } from '../state/transitions.ts'
 import { isWithdrawn } from '../state/withdrawals.ts'
@@ -124,6 +127,8 @@ export interface RunContext extends RunStores {
   readonly closed: Signal
   readonly retry: Retry
   readonly warnings: StuckWarnings | undefined
+  /** Set once the program has called `workOff`. */
+  shortLife?: ShortLife
 }
 
 export class RunRecord {
@@ -144,6 +149,8 @@ export class RunRecord {
   hasFailedUndo = false
   /** The input with the outputs that this execution has computed. It waits for a write that the run needs anyway. */
   acceptedInput: Uint8Array | undefined
+  /** When this owner last stored some progress, by the member's own clock. */
+  progressedAtMs: number | undefined
   #hasCancelItem = false
   #isWithdrawn = false
   #deadlineAboveMs: number | undefined
@@ -384,8 +391,7 @@ export class RunRecord {
     const { job, keepsSlot } = this.#row
     if (job === undefined || keepsSlot === true) return fields
     const { engine, retry } = this.context
-    const [settings] = (await retry(() => engine.runs.queues([job.queue]).catch(unlessUnreadable))) ?? []
-    return settings !== undefined && isOneAtATime(settings, job.group) ? { ...fields, keepsPlace: true } : fields
+    return (await retry(() => isOneAtATime(engine, job))) ? { ...fields, keepsPlace: true } : fields
   }
 
   /** A child may succeed with open undos until this commit, so the run ends only with its whole inbox read. */
@@ -473,6 +479,7 @@ export class RunRecord {
     }
     const holding = this.#changeOfParts([{ name: generationPartOf(generation), value: encodeRow([]) }])
     await (before.hasUndos === true ? continueWithUndos(this, row, holding) : this.update(row, holding))
+    this.progressedAtMs = this.context.member.clock.now()
     const unused = Array.from({ length: before.pages }, (_, page) => pagePartOf(page))
     if (this.#row.hasTokens === true)
       for (const used of await retry(() => usedTokenParts(engine, key))) unused.push(used)
@@ -575,7 +582,8 @@ export class RunRecord {
 
   #onWritten(entries: readonly Entry[], release: ReleaseFields | undefined, before: RunRow): void {
     const row = this.#row
-    const { meter } = this.context
+    const { meter, member } = this.context
+    if (release === undefined && showsProgress(entries)) this.progressedAtMs = member.clock.now()
     for (const entry of entries) {
       this.inbox.delete(arrivalOf(entry) ?? '')
       this.hasFailedUndo ||= isFailedUndo(entry)
@@ -729,7 +737,11 @@ export class RunRecord {
   }
 }
 
-function isOneAtATime({ limits, groupLimits }: QueueSettings, group: string): boolean {
+/** Whether the job's queue promises that no later job passes it. */
+export async function isOneAtATime(engine: Engine, { queue, group }: JobPlacement): Promise<boolean> {
+  const [settings] = (await engine.runs.queues([queue]).catch(unlessUnreadable)) ?? []
+  if (settings === undefined) return false
+  const { limits, groupLimits } = settings
   const ofGroup = groupLimits.find((each) => each.group === group)?.concurrency ?? limits.perGroup
   return limits.concurrency === 1 || (group !== '' && ofGroup === 1)
 }

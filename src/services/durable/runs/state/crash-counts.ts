@@ -1,10 +1,10 @@
 /**
  * Counts the crashes of members against a run, and tells whether it is a suspect. An orderly close is not a crash. It has
- * a count of its own, which only warns.
+ * a count of its own, which stops a run only if it does not fit into the calls of `workOff`.
  */
 import { detachedWork } from '../../../../platform/processes.ts'
 import { workModuleOf } from '../../../../platform/work-targets.ts'
-import { hasEnded, journalEndOf, type RunRow } from './rows.ts'
+import { hasEnded, isUntouched, journalEndOf, type RunRow } from './rows.ts'
 
 export const crashesDefault = 5
 
@@ -13,6 +13,8 @@ export const trialsBeforeStop = 3
 
 /** A run has a problem once so many closes in a row have cut it off. */
 const cutOffsReported = 3
+/** A run stops once so many calls of `workOff` in a row have cut it off, unless it may survive more crashes. */
+const cutOffsByCallsMax = 3
 
 /** The number of member crashes that count against the run. */
 export function crashesOf(row: RunRow): number {
@@ -41,10 +43,36 @@ export function memberLossesOf({ losses, memberLosses = 0 }: RunRow): number {
 }
 
 /** Counts a close that has cut an execution off. A detached program is meant to outlive any number of daemons. */
-export function afterCutOff(row: RunRow, closed: 'member' | 'work'): Pick<RunRow, 'cutOffs'> {
+export function afterCutOff(row: RunRow, closed: 'member' | 'work' | 'call'): Pick<RunRow, 'cutOffs'> {
   if (row.module === workModuleOf(detachedWork)) return {}
-  const { count = 0, byMembers = 0 } = cutOffsOf(row) ?? {}
-  return { cutOffs: { count: count + 1, byMembers: byMembers + Number(closed === 'member'), at: progressOf(row) } }
+  const { count = 0, byMembers = 0, byCalls = 0 } = cutOffsOf(row) ?? {}
+  return {
+    cutOffs: {
+      count: count + 1,
+      byMembers: byMembers + Number(closed !== 'work'),
+      byCalls: byCalls + Number(closed === 'call'),
+      at: progressOf(row),
+    },
+  }
+}
+
+/** The count for a row whose journal has grown without any progress. */
+export function keptCutOffs(before: RunRow, after: RunRow): RunRow['cutOffs'] {
+  const cutOffs = cutOffsOf(before)
+  return cutOffs && { ...cutOffs, at: progressOf(after) }
+}
+
+export function isOutOfCalls(row: RunRow): boolean {
+  return (cutOffsOf(row)?.byCalls ?? 0) >= Math.max(cutOffsByCallsMax, row.crashes ?? 0)
+}
+
+export function mustEndUnfit(row: RunRow): boolean {
+  return cutOffsOf(row)?.isFinal === true
+}
+
+export function unfitTextOf(row: RunRow): string {
+  const work = isUntouched(row) ? 'job' : 'step'
+  return `The run was cut off by ${row.cutOffs?.byCalls} calls of workOff in a row, and its ${work} did not fit even into a whole call. Split the ${work}, give workOff a longer "forMs", or start a permanent worker. Then retry the run.`
 }
 
 /** Whether its members have closed as often as they may crash. A job that resumes from its own checkpoints raises `crashes`. */

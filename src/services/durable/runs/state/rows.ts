@@ -84,6 +84,10 @@ export type StoredState =
       readonly isInterrupted?: true
       /** Only a timer woke the run, so a worker whose clock is still before `sinceMs` has nothing to execute. */
       readonly isTimed?: true
+      /** No call of `workOff` with less time left claims the run. Infinity asks for a whole call (`short-life.ts`). */
+      readonly needsMs?: number
+      /** The run has not fitted a whole call, and has the last priority until it is claimed. This is its own. */
+      readonly ownPriority?: number
     }
   | {
       readonly kind: 'waiting'
@@ -101,7 +105,14 @@ export type StoredState =
       /** The run is incompatible with all live code that may execute it. */
       readonly isMisfit?: true
     }
-  | { readonly kind: 'stopped'; readonly atMs: number; readonly message: string; readonly isMisfit?: true }
+  | {
+      readonly kind: 'stopped'
+      readonly atMs: number
+      readonly message: string
+      readonly isMisfit?: true
+      /** Only its time was too short, so its code can still clean up after a cancellation. */
+      readonly mayCleanUp?: true
+    }
   | EndedState
 
 /** The position of a job in its queue. */
@@ -221,7 +232,17 @@ export interface RunRow extends RunSpec {
   /** A member has ended with this run claimed ahead, which counted as no loss. The run may have been the cause. */
   readonly wasSpared?: true | undefined
   /** How often an orderly close has cut the run off, and how far it had got then (`crash-counts.ts`). */
-  readonly cutOffs?: { readonly count: number; readonly byMembers: number; readonly at: string } | undefined
+  readonly cutOffs?:
+    | {
+        readonly count: number
+        readonly byMembers: number
+        /** How many of them were the end of a call of `workOff`. Unset in older rows. */
+        readonly byCalls?: number
+        /** The run would have stopped, but it is ending. Its next owner ends it without its code. */
+        readonly isFinal?: true
+        readonly at: string
+      }
+    | undefined
   /** The number of times in a row that the module has failed to load, and the time of the last failure. */
   readonly loadFailures?: { readonly count: number; readonly atMs: number } | undefined
   /** The time since which the run, cancelled or past its deadline, has been unable to clean up. */
@@ -515,8 +536,9 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   if (!isPackedDetails(packed) || !Array.isArray(inputs)) throw malformed(name)
   // Patterns for arrays would create iterators.
   const { 0: first, 1: continued = first } = inputs as unknown as PackedInput
-  const { queue, group, priority, order, tags } = facts
+  const { queue, group, order, tags } = facts
   const row = unpackedRow(packed, facts, first)
+  const priority = (row.state.kind === 'ready' ? row.state.ownPriority : undefined) ?? facts.priority
   const job = queue === '' ? undefined : { queue, group, priority, order }
   if (facts.isExempt) row.formerJob = job
   else row.job = job

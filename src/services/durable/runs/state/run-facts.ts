@@ -18,6 +18,9 @@ import {
   stateCodes,
   type StoredState,
 } from './rows.ts'
+import { routeOfNeed } from './short-life.ts'
+
+const lastPriority = 255
 
 /** The fields that are stored as facts, as the input, or by position. */
 const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
@@ -100,16 +103,16 @@ function packedState(state: StoredState): PackedState {
 function factsOf(row: RunRow): RunFacts {
   const { state, startedAtMs, failures } = row
   const job = row.job ?? row.formerJob
-  const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
+  const ready = state.kind === 'ready' ? state : undefined
   const flag = flagOf(row)
   return {
     state: state.kind === 'ready' && state.isTimed === true ? 'waiting' : state.kind,
     module: row.module,
     functionName: row.functionName,
-    route: isSuspect(row) ? suspectRouteOf(route) : route,
+    route: routeOf(row) || (ready?.needsMs === undefined ? '' : routeOfNeed(ready.needsMs)),
     queue: job?.queue ?? '',
     group: job?.group ?? '',
-    priority: job === undefined ? 0 : priorityOf(job.priority),
+    priority: ready?.ownPriority === undefined ? ownPriorityOf(row) : lastPriority,
     order: job?.order ?? 0,
     startedAtMs,
     atMs: hasEnded(state) ? state.atMs : startedAtMs,
@@ -127,6 +130,16 @@ function factsOf(row: RunRow): RunFacts {
     attempt: failures === undefined || failures.count === 0 ? undefined : failures.count + 1,
     failure: failureOf(row),
   }
+}
+
+/** Empty unless only some workers may have the run. */
+export function routeOf(row: RunRow): string {
+  const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
+  return isSuspect(row) ? suspectRouteOf(route) : route
+}
+
+export function ownPriorityOf({ job, formerJob }: RunRow): number {
+  return priorityOf((job ?? formerJob)?.priority ?? 0)
 }
 
 function hasPlace({ state, keepsPlace }: RunRow): boolean {

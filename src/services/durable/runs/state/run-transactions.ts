@@ -117,10 +117,16 @@ export function reservedRow(row: RunRow, nowMs: number): RunRow {
   }
 }
 
-/** The state of a run that its owner could not finish. */
-export function interruptedState({ state, startedAtMs }: Pick<RunRow, 'state' | 'startedAtMs'>): StoredState {
+/**
+ * The state of a run that its owner could not finish.
+ * @param needsMs - the time that a call of `workOff` must have left for it.
+ */
+export function interruptedState(
+  { state, startedAtMs }: Pick<RunRow, 'state' | 'startedAtMs'>,
+  needsMs?: number,
+): StoredState {
   const sinceMs = 'sinceMs' in state ? state.sinceMs : startedAtMs
-  return enter.ready('release', sinceMs, { isInterrupted: true })
+  return enter.ready('release', sinceMs, { isInterrupted: true, ...(needsMs !== undefined && { needsMs }) })
 }
 
 /**
