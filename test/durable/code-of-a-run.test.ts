@@ -131,12 +131,9 @@ describe('the code of a work', () => {
       assert.deepEqual(stage.log, ['charged'])
     })
 
-  for (const [release, executions] of [
-    ['2', 2],
-    [undefined, 3],
-  ] as const)
+  for (const release of ['2', undefined])
     play(
-      `that does not fit is tried by ${release ? 'one process of a release' : 'each process without one'}`,
+      `that does not fit is not tried at once by a new process ${release ? 'of its release' : 'without a release'}`,
       async (stage) => {
         const first = await stage.serve('m1', receiveThrice, release && '1')
         const run = await stage.start('flow')
@@ -145,7 +142,7 @@ describe('the code of a work', () => {
         await stage.go(run)
         await stage.serve('m3', () => Promise.resolve(), release)
         await stage.world.sleep(5_000)
-        assert.deepEqual([await stage.stateOf('k'), stage.told.length], ['stopped', executions])
+        assert.deepEqual([await stage.stateOf('k'), stage.told.length], ['stopped', 2])
       },
     )
 })

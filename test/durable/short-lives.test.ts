@@ -1,7 +1,7 @@
 /** A row of short lives does what one long life would: all upkeep gets its turn, and nothing is repeated for each life. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { defineWork, join, type System, type Work } from '../../src/cardumen.ts'
+import { defineWork, join, step, type System, type Work } from '../../src/cardumen.ts'
 import { entriesBelow } from '../../src/kernel/engine-rows.ts'
 import { isDigest } from '../../src/platform/content-files.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
@@ -16,6 +16,12 @@ const shop = defineWork('shop', functions)
 /** The worker lives only while it is asked to. `app` only looks, and `web` lives for one request. */
 class Bed {
   readonly world: World
+  /** The release that each new life states. */
+  release: string | undefined
+  /** How many runs that wait for other code the lives have listed. */
+  listed = 0
+  /** How often `onFailed` was called. */
+  reports = 0
 
   constructor(world: World) {
     this.world = world
@@ -23,6 +29,14 @@ class Bed {
 
   async live<Result>(name: string, act: (system: System) => Promise<Result>): Promise<Result> {
     const system = await this.world.restart(name)
+    const { versions, member } = system.internals
+    versions.release = this.release
+    const find = member.engine.runs.find.bind(member.engine.runs)
+    member.engine.runs.find = async (selector, page) => {
+      const entries = await find(selector, page)
+      if (selector.flag === 'incompatible' && page.runsMax > 1) this.listed += entries.length
+      return entries
+    }
     const result = await this.world.on(name, async () => {
       await using _ = system
       return await act(system)
@@ -36,11 +50,15 @@ class Bed {
     for (let call = 0; call < count; call++) {
       await this.world.sleep(pauseMs)
       const { isIdle } = await this.live('worker', async (system) => {
-        await system.serve(work)
+        await system.serve(work, { onFailed: () => void this.reports++ })
         return await system.workOff({ forMs: 50_000 })
       })
       assert.ok(isIdle)
     }
+  }
+
+  stateOf(key: string): Promise<string> {
+    return this.world.on('app', async (app) => (await app.runs.get(key).describe()).state)
   }
 
   rowsBelow(prefix: string) {
@@ -123,4 +141,74 @@ describe('with nothing but calls of workOff', () => {
       union all select version from cardumen.run_commits where version <= ${version} and answer is not null`)
     assert.deepEqual(left, [])
   })
+})
+
+describe('a run that waits for other code', () => {
+  /** The works have the same text whatever their first step is called, as if a helper had changed. */
+  class Orders {
+    replays = 0
+
+    work(firstStep: string): Work<{ order(): Promise<void> }> {
+      const order = async (): Promise<void> => {
+        this.replays++
+        await step(firstStep, () => 1)
+        await step.sleep('rest', minuteMs)
+      }
+      return defineWork('shop', { order })
+    }
+
+    /** Leaves the run `order` stopped, and the run `unknown` without its function. */
+    async stop(bed: Bed, release?: string): Promise<void> {
+      await bed.live('web', async (web) => {
+        await web.open(this.work('charge')).order.with({ key: 'order' }).start()
+        await web.open(shop).size.with({ key: 'unknown' }).start('text')
+      })
+      await bed.workOff(this.work('charge'))
+      bed.release = release
+      await bed.workOff(this.work('pay'), 2, 2 * minuteMs)
+      assert.deepEqual([await bed.stateOf('order'), bed.reports], ['stopped', 1])
+      this.replays = bed.listed = 0
+    }
+  }
+
+  for (const release of [undefined, '2'])
+    it(`is ${release === undefined ? 'tried once an hour without' : 'not tried again with'} a release, and reported once`, () =>
+      play(async (bed) => {
+        const orders = new Orders()
+        await orders.stop(bed, release)
+        const versions = () => bed.world.on('app', ({ internals }) => internals.member.engine.runs.read(['unknown']))
+        const before = await versions()
+        await bed.workOff(orders.work('pay'), 5, 10 * minuteMs)
+        assert.deepEqual([orders.replays, bed.listed, await versions()], [0, 0, before])
+        await bed.workOff(orders.work('pay'), 1, 10 * minuteMs)
+        const { replays } = orders
+        assert.equal(replays > 0, release === undefined)
+        await bed.workOff(orders.work('pay'), 2, 10 * minuteMs)
+        assert.deepEqual([await bed.stateOf('order'), orders.replays, bed.reports], ['stopped', replays, 1])
+      }))
+
+  it('is tried once by each of two releases that take turns, and continues at once with a third', () =>
+    play(async (bed) => {
+      const orders = new Orders()
+      await orders.stop(bed, '2')
+      for (const release of ['3', '2', '3', '2']) {
+        bed.release = release
+        await bed.workOff(orders.work('pay'))
+      }
+      assert.equal(bed.reports, 2)
+      bed.release = '4'
+      await bed.workOff(orders.work('charge'))
+      assert.equal(await bed.stateOf('order'), 'done')
+    }))
+
+  it('continues within the hour on a permanent worker whose helper was fixed', () =>
+    play(async (bed) => {
+      const orders = new Orders()
+      await orders.stop(bed)
+      await bed.live('worker', async (system) => {
+        await system.serve(orders.work('charge'))
+        await system.sleep(60 * minuteMs)
+      })
+      assert.equal(await bed.stateOf('order'), 'done')
+    }))
 })

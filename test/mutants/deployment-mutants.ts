@@ -13,7 +13,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'deployments-misfit-stays',
     breaks: 'A run that did not fit stays stopped when fitting code is deployed.',
     file: 'src/services/durable/runs/code/incompatible-runs.ts',
-    find: '(await workers.routeOf(run.row)).mayFit',
+    find: 'route.mayFit',
     replace: 'false',
   },
   {

@@ -15,7 +15,7 @@ import { retryInBackground, retryWhile } from '../../../../store/retry.ts'
 import { atWallTime } from '../../../../store/wall-timer.ts'
 import { isMemberOfBackup } from '../../../members/backup-members.ts'
 import { dutySetter, oldestAmong } from '../code/duties.ts'
-import { resumeIncompatibleRuns } from '../code/incompatible-runs.ts'
+import { IncompatibleRuns } from '../code/incompatible-runs.ts'
 import { workerKeyOf } from '../code/live-workers.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
 import { removeExpiredRuns } from '../end/retention.ts'
@@ -43,7 +43,7 @@ export class RunUpkeep {
   readonly #context: RunContext
   readonly #sharedOutcomes: SharedOutcomes
   /** Set while this member is the oldest worker. */
-  #asOldest: { readonly stopper: SignalSource; onCodeChanged(): Promise<unknown> } | undefined
+  #asOldest: { readonly stopper: SignalSource; readonly incompatible: IncompatibleRuns } | undefined
   /** The first pass of each duty that has begun, and the latest check of the incompatible runs. None rejects. */
   readonly #passes = new Set<Promise<unknown>>()
   readonly #setHandledWorks = dutySetter(
@@ -69,7 +69,7 @@ export class RunUpkeep {
     this.#sharedOutcomes.setDuty(isOldest)
     if (!isOldest) return this.#resign()
     if (this.#asOldest === undefined) this.#becomeOldest()
-    if (this.#asOldest !== undefined) this.#track(this.#asOldest.onCodeChanged())
+    if (this.#asOldest !== undefined) this.#track(this.#asOldest.incompatible.checkAll())
     this.#track(this.#searchOrphans())
   }
 
@@ -137,7 +137,7 @@ export class RunUpkeep {
     const { member, workers, offer, reports } = this.#context
     const stopper = signalSource()
     const { signal } = stopper
-    const onCodeChanged = resumeIncompatibleRuns(member, workers, signal)
+    const incompatible = new IncompatibleRuns(member, workers, signal)
     takeOwedNotices(member, signal, ({ key, row }) => reports.onNotice(key, row), this.#firstPass(signal))
     void lendSlots(member, signal, this.#firstPass(signal))
     let lastSetAside: RunPage['after']
@@ -150,7 +150,7 @@ export class RunUpkeep {
     void removeExpiredRuns(member, signal, beforeSweep, () => afterSweep().finally(onPass))
     const isWanted = (): boolean => !signal.aborted && member.endError === undefined
     void retryWhile(member, 'enforce deadlines', retryDelayMs, isWanted, () => this.#enforceDeadlines(signal))
-    this.#asOldest = { stopper, onCodeChanged }
+    this.#asOldest = { stopper, incompatible }
   }
 
   async #enforceDeadlines(signal: Signal): Promise<void> {

@@ -116,6 +116,7 @@ export function appended(
   const isProgress = entries.length === 0 || showsProgress(entries)
   const row: DraftRow = { ...before, losses: isProgress ? 0 : before.losses }
   if (row.wasSpared === true) row.wasSpared = undefined
+  if (row.setAsideAtMs !== undefined && entries.length > 0) row.setAsideAtMs = undefined
   const { versions } = before
   if (versions.at(-1) !== version)
     row.versions = [...(versions.length < repeatedVersionsMax ? versions : new Set(versions)), version]

@@ -70,10 +70,22 @@ export function incompatibilityOf(module: string, version: string, member: Addre
   return workNameOf(module) === undefined ? version : `${version} ${member}`
 }
 
+export function versionIn(incompatibility: string): string {
+  return incompatibility.split(' ', 1)[0] as string
+}
+
 /** Members that state the same release have the same code, so one of them stands for all. */
 export function hasTried(module: string, tried: readonly string[], { version, release, worker }: Candidate): boolean {
-  if (release !== undefined) return tried.some((each) => each.split(' ')[0] === version)
+  if (release !== undefined) return tried.some((each) => versionIn(each) === version)
   return tried.includes(incompatibilityOf(module, version, worker.address))
+}
+
+/** The items of `misfits` for the candidates whose code may or may not be one that the run has tried. */
+export function lookalikesAmong(candidates: readonly Candidate[], module: string, tried: readonly string[]): string[] {
+  if (workNameOf(module) === undefined) return []
+  return candidates
+    .filter(({ version, release }) => release === undefined && tried.some((each) => versionIn(each) === version))
+    .map(({ version, worker }) => incompatibilityOf(module, version, worker.address))
 }
 
 export function preferring<Each>(all: readonly Each[], isPreferred: (each: Each) => boolean): readonly Each[] {

@@ -64,7 +64,8 @@ export class FailureReports {
       this.#track(this.#reportIfLate(key, row).catch(reportAs(this.#parts, 'report a late failure handler', anyOutage)))
     if (!isFailure(row) && row.owedUndos === undefined) return
     const work = code?.kind === 'work' ? code : this.#workOf(row)
-    if (isFailure(row) && before?.endedAs === undefined) this.#track(this.#report(key, row, work))
+    const isRepeated = before?.wasStopped === true && before.setAsideAtMs !== undefined && 'isMisfit' in row.state
+    if (isFailure(row) && before?.endedAs === undefined && !isRepeated) this.#track(this.#report(key, row, work))
     const undos = newlyOwed(row, before)
     if (undos.length > 0) this.#track(this.#reportOwed(key, row, undos, work))
   }

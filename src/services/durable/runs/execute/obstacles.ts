@@ -12,7 +12,7 @@ import type { JobFailure } from '../../../../platform/workers.ts'
 import type { Code, OfferedCode } from '../code/code.ts'
 import { pinProblemOf } from '../code/pins.ts'
 import { versionText } from '../code/release-order.ts'
-import { hasTried, incompatibilityOf } from '../decide/routing.ts'
+import { hasTried, incompatibilityOf, versionIn } from '../decide/routing.ts'
 import { afterLoadFailure, afterObstacle, afterThreadLoss, type ReleaseFields } from '../decide/owner-decisions.ts'
 import { afterCutOff } from '../state/crash-counts.ts'
 import { enter } from '../state/transitions.ts'
@@ -24,6 +24,7 @@ import { endAsBefore } from './undo-record.ts'
 const pinnedCodeGraceMs = 5_000
 /** A cleanup waits this long for a bundle or a large value that cannot be read. */
 const unreadableGraceMs = 60_000
+const absentVersionsKeptMax = 8
 
 /** Opens the bundle of a run whose version this member lacks. Without a bundle, the run waits for its code. */
 export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Promise<Code | void> {
@@ -100,7 +101,7 @@ export async function onIncompatible(record: RunRecord, message: string, code: C
     (isRollback || isWaiting) && record.cancelReason === undefined
       ? enter.waiting('release', deadlineAtMs, { trouble: problem, isMisfit: true })
       : enter.stopped(record.nowMs, message, { isMisfit: true })
-  await setAside(record, { misfits, state })
+  await setAside(record, { misfits, state, setAsideAtMs: record.nowMs })
 }
 
 /** Passes a run whose code lacks an undo on to other live code, even older. Resolves to false if it has tried all. */
@@ -114,12 +115,18 @@ export async function seekUndo(record: RunRecord, entries: readonly Entry[], cod
   return true
 }
 
-/** The live code that the run does not fit, including this member's.  */
+/**
+ * The live code that the run does not fit, including this member's. While the run stands still, it also keeps the latest
+ * versions that are not alive, since workers on demand may bring those back at every call.
+ */
 function incompatibilitiesWith({ context: { member, workers }, row }: RunRecord, { version }: Code): readonly string[] {
   const { module, misfits = [] } = row
   const own = incompatibilityOf(module, version, member.address)
   const tried = workers.candidatesOf(module).filter((each) => hasTried(module, [...misfits, own], each))
-  return [...new Set([...tried.map((each) => incompatibilityOf(module, each.version, each.worker.address)), own])]
+  const live = [...tried.map((each) => incompatibilityOf(module, each.version, each.worker.address)), own]
+  const absent = new Map(row.setAsideAtMs === undefined ? [] : misfits.map((each) => [versionIn(each), each]))
+  for (const each of live) absent.delete(versionIn(each))
+  return [...new Set([...[...absent.values()].slice(-absentVersionsKeptMax), ...live])]
 }
 
 /** @param graceMs - how long a run that is cancelled or past its deadline waits for the problem to pass. */

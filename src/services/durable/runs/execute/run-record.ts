@@ -538,6 +538,7 @@ export class RunRecord {
     if (release === undefined) return grown
     Object.assign(row, release)
     if (row.staysAwake === true && row.state.kind !== 'ready') row.staysAwake = undefined
+    if (row.wasStopped === true && row.state.kind !== 'ready') row.wasStopped = undefined
     // A job that is given up in the middle of its cleanup does not wait in its queue again.
     if (this.isCancelAsked && !hasEnded(row.state)) Object.assign(row, outOfQueue(row))
     return grown

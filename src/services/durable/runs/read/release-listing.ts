@@ -4,7 +4,7 @@ import { entriesBelow, entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { bundleOf, bundlePrefix } from '../code/bundle-rows.ts'
 import { type KnownVersion, releasesPrefix, versionsIn } from '../code/release-order.ts'
-import { hasTried } from '../decide/routing.ts'
+import { hasTried, versionIn } from '../decide/routing.ts'
 import { hasEnded, isUntouched, readableRunsOf, type RunRow } from '../state/rows.ts'
 import type { LiveCandidate, KnownWorkers } from '../code/live-workers.ts'
 import { pagesOfRuns } from './run-pages.ts'
@@ -104,6 +104,6 @@ export async function versionsInUse(
 /** Whether the run has tried other code, and fits none of the other versions that are alive. */
 function needs({ module, misfits = [], state }: RunRow, own: string, candidates: readonly LiveCandidate[]): boolean {
   const others = candidates.filter(({ version }) => version !== own)
-  if ('isMisfit' in state) return !misfits.some((each) => each.split(' ')[0] === own)
+  if ('isMisfit' in state) return !misfits.some((each) => versionIn(each) === own)
   return others.length > 0 && others.every((each) => hasTried(module, misfits, each))
 }

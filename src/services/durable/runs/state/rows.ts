@@ -209,6 +209,10 @@ export interface RunRow extends RunSpec {
   readonly versions: readonly string[]
   /** The code that the run has proved incompatible with (`incompatibilityOf`). */
   readonly misfits?: readonly string[] | undefined
+  /** When the run was last set aside for its `misfits`. Unset once it has recorded more, and in older rows. */
+  readonly setAsideAtMs?: number | undefined
+  /** The run was stopped, and is tried again although its code may be the same. If it stops at the same point, that is not reported again. */
+  readonly wasStopped?: true | undefined
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
   readonly unpinnedFrom?: string | undefined
