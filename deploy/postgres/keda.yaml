@@ -27,7 +27,7 @@ spec:
       metadata:
         query: select coalesce(sum(due + running), 0) from cardumen_views.work_demand where work = 'shop'
         targetQueryValue: '20'
-    # The safety net, for what the view does not count: a new release's schedules, and the removal of expired runs.
+    # The safety net, for what the view does not count: a new release, its schedules, and upkeep such as erasure.
     - type: cron
       metadata: { timezone: Etc/UTC, start: 0 * * * *, end: 1 * * * *, desiredReplicas: '1' }
   jobTargetRef:

@@ -48,6 +48,12 @@ export interface RunStore {
   /** Counts at most `runsMax` runs in all, divided by the given facts. Combinations without a run are left out. */
   count(filter: RunSelector, by: readonly CountedFact[], runsMax?: number): Promise<readonly RunCount[]>
   /**
+   * For each module, how many runs a worker of only that module could claim at this time. It leaves out the runs that
+   * are past their `deadlineMs`, and looks at `runsMax` due runs at most. Where runs have a slot under a limit, the number
+   * is an estimate, but a module is listed only if a claim would get a run.
+   */
+  countClaimable(nowMs: number, runsMax: number): Promise<readonly ClaimableCount[]>
+  /**
    * Searches one piece of a table for any of the byte strings, inside the database. A store on ordered keys lacks this.
    * A row that stays unchanged from the first piece to the last is searched once.
    */
@@ -334,6 +340,13 @@ export interface RunCount extends Partial<Pick<RunFacts, CountedFact>> {
   readonly count: number
   /** The least `dueMs` of the counted runs. */
   readonly firstDueMs: number | undefined
+}
+
+export interface ClaimableCount {
+  readonly module: string
+  readonly count: number
+  /** Since when the oldest run is due, in the groups that give any. */
+  readonly firstDueMs: number
 }
 
 export interface Rate {

@@ -17,15 +17,16 @@ import {
   type RunPage,
 } from '../../src/platform/run-store.ts'
 import { isThorough } from '../support/effort.ts'
-import { assertSame, keysOf, type RunBed, workerKey } from './run-store-bed.ts'
+import { assertSame, keysOf, type RunBed, scopeOf, workerKey } from './run-store-bed.ts'
 import { OperationGenerator, partNames, runKeys } from './run-store-generator.ts'
-import { sortedBy } from './run-store-model-claim.ts'
+import { chooseRuns, sortedBy } from './run-store-model-claim.ts'
 import { RunStoreModel } from './run-store-model.ts'
 
 /** Every third seed reopens the store, so the default seeds include 3. */
 const firstSeed = Number(process.env['PROPERTY_SEED'] ?? (isThorough ? 1 : 2))
 const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 6 : 2))
 const steps = 150
+const stepsPerDemand = isThorough ? 1 : 3
 const emptyClaimsMax = 20
 
 export function describeModel(bed: RunBed): void {
@@ -37,6 +38,7 @@ export function describeModel(bed: RunBed): void {
         for (let step = 0; step < steps; step++) {
           if (seed % 3 === 0 && step === steps / 2) await bed.reopen()
           await comparison.step()
+          if (step % stepsPerDemand === 0) await comparison.compareClaimable()
         }
         await comparison.compareAll()
       })
@@ -85,6 +87,26 @@ export class Comparison {
     const parts = await Promise.all(runKeys.map((key) => store.parts(key, { prefix: '', partsMax: 100 })))
     const expected = runKeys.map((key) => this.#model.parts(key))
     assertSame(parts, expected)
+  }
+
+  /** It draws nothing, so that it leaves the operations of a seed as they are. */
+  async compareClaimable(): Promise<void> {
+    const { nowMs } = this.#draw
+    const counts = await this.#bed.store.countClaimable(nowMs, 1_000)
+    const state = structuredClone(this.#model.state)
+    const runs = [...state.runs.values()]
+    const late = runs.filter(({ facts }) => (facts.deadlineMs ?? Infinity) <= nowMs)
+    for (const run of late) state.runs.set(run.key, { ...run, facts: { ...run.facts, route: 'late' } })
+    for (const [module, own] of Map.groupBy(runs, ({ facts }) => facts.module)) {
+      // Such a run takes a place until its deadline is enforced, which is demand too.
+      if (own.some((run) => late.includes(run) && run.facts.isInterrupted)) continue
+      const offer = this.#bed.offer({ ...scopeOf(module), routes: { except: ['late'] }, nowMs, runsMax: 1_000 })
+      const claimed = chooseRuns(structuredClone(state), offer).length
+      const counted = counts.find((each) => each.module === module)?.count ?? 0
+      const isEstimate = own.some(({ facts }) => (facts.isInterrupted ?? facts.keepsSlot ?? facts.lender) !== undefined)
+      if (isEstimate ? Math.sign(counted) !== Math.sign(claimed) : counted !== claimed)
+        assert.fail(`It counts ${counted} runs of ${lineOf(module)} instead of ${claimed} in\n${this.#stateText()}`)
+    }
   }
 
   /** Notes the operation for the error message, and picks an opener for it. */

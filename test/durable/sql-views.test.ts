@@ -124,6 +124,15 @@ async function assertDemand(system: System, query: Query, staged = 0): Promise<v
   const { nextAtMs = 0 } = await (await system.schedule('/schedules/often', { every: 1_000 }, tick)).describe()
   await until(() => Math.min(Date.now(), system.clock.wallMs()) > nextAtMs + 50)
   await expect(['shop', 3, 0], ['shop-clock', 0, 1])
+  const rate = { calls: 2, perMs: hourMs }
+  for (const [at, limits] of [{ rate }, { concurrency: 1 }, { perGroup: 1 }, { ratePerGroup: rate }].entries()) {
+    const queue = system.queue(`/queues/limited-${at}`, limits)
+    for (const group of ['a', 'a', 'a', 'b']) await mail.with({ queue, group }).start(secret)
+  }
+  await expect(['shop', 3 + 2 + 1 + 2 + 3, 0], ['shop-clock', 0, 1])
+  const spent = await system.internals.queues.servedIdOf('/queues/limited-0')
+  await member.engine.runs.changeQueue(spent, { kind: 'restore-starts', starts: [[system.clock.wallMs(), 2]] })
+  await expect(['shop', 3 + 1 + 2 + 3, 0], ['shop-clock', 0, 1])
   await pauseWork(member)
   await until(() => member.isMarked('paused'))
   await expect(['shop', 1, 0], ['shop-clock', 0, 0])

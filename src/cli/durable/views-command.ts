@@ -26,8 +26,8 @@ export const viewsCommand = defineCommand({
       if (engineAddressOf(options) !== undefined || isHostFolder(folder))
         throw usageError('SQL views need a system in SQLite, or the URL of PostgreSQL in CARDUMEN_ENGINE.')
       const file = stateFiles(existingFolder(folder)).database
-      const { addMissingViews } = await import('../../engines/sqlite/sqlite-schema.ts')
-      addMissingViews(file)
+      const { updateViews } = await import('../../engines/sqlite/sqlite-schema.ts')
+      updateViews(file)
       return print(json === true ? JSON.stringify({ file }) : `${subject} are in ${file}`)
     }
     const [{ parsePostgresAddress }, { viewsScript }, { createViews }] = await Promise.all([

@@ -3,6 +3,7 @@ import { CardumenError, isCardumenError, restated } from '../../base/cardumen-er
 import type { Signal } from '../../base/signal.ts'
 import type { Condition } from '../../platform/engine.ts'
 import {
+  type ClaimableCount,
   type Claimed,
   type CountedFact,
   type Ending,
@@ -36,6 +37,7 @@ import type { WriteQueue } from './keys/write-queue.ts'
 import type { Answered } from './keys/write-request.ts'
 import { byteSearchQuery, searchedPieceOf } from './runs/byte-search-sql.ts'
 import { type Command, queueCommand } from './runs/request-commands.ts'
+import { claimableQuery } from './runs/claimable-sql.ts'
 import { firstExpiryQuery } from './runs/expiry-sql.ts'
 import type { KnownOffer } from './runs/known-offers.ts'
 import { wakeHashOf } from './runs/run-wake-hashes.ts'
@@ -131,6 +133,11 @@ export class PostgresRunStore implements RunStore {
         firstDueMs,
       }),
     )
+  }
+
+  async countClaimable(nowMs: number, runsMax: number): Promise<readonly ClaimableCount[]> {
+    const records = recordsOf<[Buffer, number, number]>(await this.#search(claimableQuery(nowMs, runsMax)))
+    return records.map(([module, count, firstDueMs]) => ({ module: module.toString(), count, firstDueMs }))
   }
 
   async searchBytes(

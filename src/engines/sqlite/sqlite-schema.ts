@@ -79,11 +79,12 @@ export function openForWriting(path: string): DatabaseSync {
   }
 }
 
-/** An older file lacks some of the views. @throws CardumenError `state-newer`, `state-damaged`, `disk-full`. */
-export function addMissingViews(path: string): void {
+/** An older file lacks some of the views, or counts the demand in another way. @throws CardumenError `state-newer`, `state-damaged`, `disk-full`. */
+export function updateViews(path: string): void {
   try {
     using database = openDatabase(path, { timeout: lockWaitMsMax })
-    if (isRecognised(database, path) && hasRunTables(database)) database.exec(runViews)
+    if (isRecognised(database, path) && hasRunTables(database))
+      database.exec(`BEGIN IMMEDIATE; DROP VIEW IF EXISTS work_demand; ${runViews} COMMIT`)
   } catch (error) {
     throw isCardumenError(error) ? error : errorOf(failureOf(error, 'no'))
   }

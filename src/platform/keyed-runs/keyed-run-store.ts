@@ -8,6 +8,7 @@ import type { Signal } from '../../base/signal.ts'
 import type { Condition } from '../write-condition.ts'
 import { factsAt } from '../claims/lines.ts'
 import type {
+  ClaimableCount,
   Claimed,
   CountedFact,
   Offer,
@@ -25,6 +26,7 @@ import type {
   Subject,
 } from '../run-store.ts'
 import { Claims } from './engine-claims.ts'
+import { countClaimable } from './keyed-claimable.ts'
 import { Endings } from './keyed-endings.ts'
 import { type Keys, latestRevision } from './keys.ts'
 import { prefixes } from './run-key-layout.ts'
@@ -107,6 +109,10 @@ export class KeyedRunStore implements RunStore {
 
   count(filter: RunSelector, by: readonly CountedFact[], runsMax = Infinity): Promise<readonly RunCount[]> {
     return countRuns(this.#keys, filter, by, runsMax)
+  }
+
+  countClaimable(nowMs: number, runsMax: number): Promise<readonly ClaimableCount[]> {
+    return countClaimable(this.#keys, nowMs, runsMax)
   }
 
   async removeExpired(untilMs: number, runsMax: number): Promise<number> {

@@ -119,6 +119,7 @@ function borrowedRuns(lender: Lender): RunStore {
     count: lent('count'),
     searchBytes: lent('searchBytes'),
     removeExpired: lent('removeExpired'),
+    countClaimable: lent('countClaimable'),
     latestVersion: lent('latestVersion'),
     queues: lent('queues'),
     changeQueue: lent('changeQueue'),

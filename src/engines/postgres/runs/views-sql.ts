@@ -11,6 +11,7 @@ import { sortableDigits } from '../../../base/sortable-number.ts'
 import { positionsPerPage, summarySizeDigits } from '../../../platform/step-summaries.ts'
 import { expanded } from '../connection/database.ts'
 import { withLoginPath } from '../system/settings-sql.ts'
+import { claimableSql } from './claimable-sql.ts'
 import { readClockMsSql, wholeKeySql } from './run-columns.ts'
 
 const identifierBytesMax = 63
@@ -139,14 +140,13 @@ from (
   from (
     ${worksBelow('durable/declaration/')}
     union all ${worksBelow('schedule/due/')}
+    union all select substr(module, 6), count, 0
+    from (${claimableSql(`(${readClockMsSql})`, 'all')}) claimable
+    where substr(module, 1, 5) = 'work:' and not ${isWorkPaused}
     union all select substr(run.module, 6),
       case run.state when 'running' then 0 else 1 end, case run.state when 'running' then 1 else 0 end
-    from @.live_runs run left join @.queues settings on settings.id = run.queue
-    where substr(run.module, 1, 5) = 'work:' and (
-      run.state = 'running' or run.deadline_ms <= ${readClockMsSql}
-      or (run.state = 'ready' or ${isDue}) and not ${isWorkPaused}
-        and (run.is_exempt or coalesce(settings.paused_until_ms, 0) <= ${readClockMsSql})
-    )
+    from @.live_runs run
+    where substr(run.module, 1, 5) = 'work:' and (run.state = 'running' or run.deadline_ms <= ${readClockMsSql})
     union all select substr(run.module, 6), 1, 0
     from @.ended_runs run
     where substr(run.module, 1, 5) = 'work:' and run.deadline_ms <= ${readClockMsSql}

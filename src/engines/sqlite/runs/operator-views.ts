@@ -4,6 +4,7 @@
  */
 import { sortableDigits } from '../../../base/sortable-number.ts'
 import { positionsPerPage, summarySizeDigits } from '../../../platform/step-summaries.ts'
+import { claimableSql } from './sqlite-claimable.ts'
 
 const nowMs = "round((julianday('now') - julianday('1970-01-01')) * 86400000)"
 const isDue = `run.state = 'waiting' AND run.due_ms <= ${nowMs}`
@@ -49,6 +50,9 @@ const worksBelow = (prefix: string): string => {
 }
 const instantsOfWork = `'schedule/due/"work:' || work || '"/'`
 
+/** A view cannot read the monotonic clock, so it takes the wall clock for the time since the last reading. */
+const rateClockMs = `(${nowMs} + coalesce((SELECT clock_ms - wall_ms FROM run_clock), 0))`
+
 /** `src/services/durable/work/inspect.ts` counts the same for the metric. */
 const demand = `
   CREATE VIEW IF NOT EXISTS work_demand AS
@@ -62,12 +66,9 @@ const demand = `
       ${worksBelow('durable/declaration/')}
       UNION ALL ${worksBelow('schedule/due/')}
       UNION ALL SELECT substr(run.module, 6), run.state <> 'running', run.state = 'running'
-      FROM runs AS run LEFT JOIN run_queues ON run_queues.queue = run.queue
-      WHERE run.module GLOB 'work:*' AND (
-        run.state = 'running' OR run.deadline_ms <= ${nowMs}
-        OR (run.state = 'ready' OR ${isDue}) AND NOT ${isWorkPaused}
-          AND (run.is_exempt OR coalesce(paused_until_ms, 0) <= ${nowMs})
-      )
+      FROM runs AS run WHERE run.module GLOB 'work:*' AND (run.state = 'running' OR run.deadline_ms <= ${nowMs})
+      UNION ALL SELECT substr(module, 6), count, 0
+      FROM (${claimableSql(nowMs, rateClockMs, '-1')}) WHERE module GLOB 'work:*' AND NOT ${isWorkPaused}
     )
     GROUP BY work
   );`

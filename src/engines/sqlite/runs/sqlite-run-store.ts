@@ -4,6 +4,7 @@ import type { Condition } from '../../../platform/engine.ts'
 import { factsAt } from '../../../platform/claims/lines.ts'
 import { settingsOf } from '../../../platform/claims/queue-state.ts'
 import type {
+  ClaimableCount,
   Claimed,
   CountedFact,
   Offer,
@@ -25,6 +26,7 @@ import type {
 import type { EngineThread, RunRequest } from '../../engine-thread.ts'
 import type { Reader } from '../sqlite-reader.ts'
 import { searchBytes } from './byte-search.ts'
+import { countClaimable } from './sqlite-claimable.ts'
 import { needsFollowing, readEndings } from './sqlite-endings.ts'
 import type { Queries } from './run-queries.ts'
 import { readAllGroupLimits, readQueueState } from './sqlite-queue-rows.ts'
@@ -76,6 +78,10 @@ export class SqliteRunStore implements RunStore {
 
   count(filter: RunSelector, by: readonly CountedFact[], runsMax: number = Infinity): Promise<readonly RunCount[]> {
     return this.#query((queries) => countRuns(queries, filter, by, runsMax, realDateMs()))
+  }
+
+  countClaimable(nowMs: number, runsMax: number): Promise<readonly ClaimableCount[]> {
+    return this.#query((queries) => countClaimable(queries, nowMs, runsMax))
   }
 
   searchBytes(table: SearchedTable, needles: readonly Uint8Array[], from?: SearchPosition): Promise<SearchedPiece> {

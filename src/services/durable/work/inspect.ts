@@ -2,11 +2,10 @@
 import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
-import type { RunCount, RunFacts } from '../../../platform/run-store.ts'
 import { carriedPrefix } from '../../../platform/staging.ts'
 import { workModuleOf, workNameOf } from '../../../platform/work-targets.ts'
 import { isWorkPaused } from '../../members/work-pause.ts'
-import { declarationPrefix, unlessUnreadable } from '../runs/client.ts'
+import { declarationPrefix } from '../runs/client.ts'
 import { dueInstantsOf, scheduleDuePrefix } from '../schedules/inspect.ts'
 
 const countedRunsMax = 10_000
@@ -14,7 +13,7 @@ const countedDeadlinesMax = 100
 
 export interface Demand {
   readonly work: string
-  /** The runs and schedules that are due and not paused, the runs that are past their deadlines, and all staged writes. */
+  /** The runs that could begin now, the due schedules, the runs that are past their deadlines, and all staged writes. */
   readonly due: number
   /** Includes the runs of workers that have died. */
   readonly running: number
@@ -25,23 +24,18 @@ export interface Demand {
 /** One item for each work that was served, has a schedule, or has runs that are due or running. */
 export async function readDemand(member: Member, nowMs: number): Promise<Demand[]> {
   const { engine } = member
-  const [declared, scheduled, ready, running, deadlines, staged] = await Promise.all([
+  const [declared, scheduled, claimable, running, deadlines, staged] = await Promise.all([
     worksBelow(engine, declarationPrefix),
     worksBelow(engine, scheduleDuePrefix),
-    engine.runs.count({ states: ['ready'] }, ['module', 'queue', 'isExempt'], countedRunsMax),
+    isWorkPaused(member) ? [] : engine.runs.countClaimable(nowMs, countedRunsMax),
     engine.runs.count({ states: ['running'] }, ['module'], countedRunsMax),
     engine.runs.find({}, { by: 'deadlineMs', runsMax: countedDeadlinesMax }),
     engine.staging?.count() ?? entriesBelow(engine, carriedPrefix).then(({ length }) => length),
   ])
-  const paused = await pausedAmong(engine, ready)
-  const mayBegin = ({ queue = '', isExempt }: Partial<RunFacts>): boolean =>
-    !isWorkPaused(member) && (isExempt === true || !paused.has(queue))
-  const late = deadlines.flatMap(({ facts }) => {
-    const { module, state, deadlineMs = Infinity } = facts
-    const isCounted = state === 'ready' && mayBegin(facts)
-    return deadlineMs <= nowMs && !isCounted ? { module, count: 1, firstDueMs: deadlineMs } : []
-  })
-  const due = [...ready.filter(mayBegin), ...late]
+  const late = deadlines.flatMap(({ facts: { module, deadlineMs = Infinity } }) =>
+    deadlineMs <= nowMs ? { module, count: 1, firstDueMs: deadlineMs } : [],
+  )
+  const due = [...claimable, ...late]
   const withRuns = [...due, ...running].flatMap(({ module = '' }) => workNameOf(module) ?? [])
   const demands = [...new Set([...declared, ...scheduled, ...withRuns])].map(async (work): Promise<Demand> => {
     const module = workModuleOf(work)
@@ -52,16 +46,10 @@ export async function readDemand(member: Member, nowMs: number): Promise<Demand[
       work,
       due: own.reduce((sum, { count }) => sum + count, instants.length + staged),
       running: running.find((each) => each.module === module)?.count ?? 0,
-      sinceMs: Math.min(instants[0] ?? Infinity, ...own.map(({ firstDueMs = Infinity }) => firstDueMs)),
+      sinceMs: Math.min(instants[0] ?? Infinity, ...own.map(({ firstDueMs }) => firstDueMs)),
     }
   })
   return await Promise.all(demands)
-}
-
-async function pausedAmong(engine: Engine, counts: readonly RunCount[]): Promise<Set<string>> {
-  const ids = [...new Set(counts.flatMap(({ queue }) => queue || []))]
-  const settings = ids.length === 0 ? [] : await engine.runs.queues(ids).catch(unlessUnreadable)
-  return new Set(ids.filter((_, at) => settings?.[at]?.pausedUntilMs !== undefined))
 }
 
 /** The works that have keys of the form PREFIX"MODULE"/…. It reads one key of each. */
