@@ -25,9 +25,9 @@ export class Scanner {
     this.#signal = signal
   }
 
-  /** For small rows. */
-  async *pages(prefix: string): AsyncGenerator<readonly Entry[]> {
-    for (let after: string | undefined; ;) {
+  /** For small rows. @param afterKey - leaves out the keys up to this one. */
+  async *pages(prefix: string, afterKey?: string): AsyncGenerator<readonly Entry[]> {
+    for (let after = afterKey; ;) {
       const { entries, more } = await this.#page(prefix, after, smallRowsPerPage)
       yield entries
       if (!more) return

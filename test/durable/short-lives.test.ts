@@ -98,6 +98,34 @@ describe('with nothing but calls of workOff', () => {
         { isDatabase },
       ))
 
+  it('a sweep of the database that fits into no call is continued by the next', () =>
+    play(
+      async (bed) => {
+        await bed.live('web', async ({ internals: { contents, member } }) => {
+          for (let at = 0; at < 400; at++) {
+            const holder = `row/${at}`
+            const rowsOf = () => ({ then: [{ kind: 'put', key: holder, value: Uint8Array.of(1) } as const] })
+            await contents.commit(Uint8Array.of(at, at >> 8), { holder, rowsOf })
+          }
+          for (let at = 0; at < 400; at += 20) await member.engine.delete(`row/${at}`)
+        })
+        await bed.world.sleep(10 * minuteMs)
+        for (let call = 0; call < 4; call++)
+          await bed.live('worker', async (system) => {
+            const { engine } = system.internals.member
+            const list = engine.list.bind(engine)
+            engine.list = async (prefix, options) => {
+              if (prefix === 'content-object/at/') await system.sleep(2_000)
+              return await list(prefix, options)
+            }
+            await system.serve(shop)
+            assert.ok((await system.workOff({ forMs: 14_000 })).isIdle)
+          })
+        assert.equal((await bed.rowsBelow('content-object/at/')).length, 380)
+      },
+      { isDatabase: true },
+    ))
+
   it('files are collected', () =>
     play(
       async (bed) => {

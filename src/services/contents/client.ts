@@ -51,7 +51,7 @@ import {
 import { LayerReader } from './layers.ts'
 import { asCardumenError, LocalStore, type Staged, sumsName, throwIfCancelled } from './local-store.ts'
 import type { Location } from './object-rows.ts'
-import { claimSweep } from './sweep-turns.ts'
+import { claimSweep, type SweepTurn } from './sweep-turns.ts'
 import { contentMissing, Reader } from './content-reader.ts'
 import type { SharedStore, SharedStoreParts } from './shared-store.ts'
 import type { Upload } from './content-upload.ts'
@@ -459,13 +459,14 @@ export class Contents {
     return await (await import('./collect-objects.ts')).detachObjects(this.#member, await this.#shared.get())
   }
 
-  async #upkeepOfStore(): Promise<void> {
+  async #upkeepOfStore(turn?: SweepTurn): Promise<void> {
     const code = this.#code ?? (await import('./collect-objects.ts'))
-    await code.collectObjects(this.#member, await this.#shared.get())
+    await code.collectObjects(this.#member, await this.#shared.get(), turn)
   }
 
   async #upkeepOfStoreIfDue(): Promise<void> {
-    if (await claimSweep(this.#member, upkeepMs)) await this.#upkeepOfStore()
+    const turn = await claimSweep(this.#member, upkeepMs)
+    if (turn !== undefined) await this.#upkeepOfStore(turn)
     // Beside a bucket, every member records the address by which it knows the database.
     else if (this.#member.isMarked(sharedStoreFeature)) await (await this.#shared.get()).origins.settle()
   }

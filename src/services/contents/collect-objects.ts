@@ -21,6 +21,7 @@ import {
 } from './object-rows.ts'
 import { isInUse, RetainedReferences } from './retained-references.ts'
 import type { SharedStore } from './shared-store.ts'
+import type { SweepTurn } from './sweep-turns.ts'
 
 /** Each may hold three parts in memory. */
 const copiesInFlightMax = 4
@@ -28,7 +29,7 @@ const copiesInFlightMax = 4
 type Collector = Pick<Member, 'engine' | 'clock' | 'endError' | 'members'>
 
 /** A store that fails is not asked again in this pass, and its error is thrown at the end. */
-export async function collectObjects(member: Collector, shared: SharedStore): Promise<void> {
+export async function collectObjects(member: Collector, shared: SharedStore, turn?: SweepTurn): Promise<void> {
   const { engine, clock } = member
   const failures = new Map<string, CardumenError>()
   const origins = await shared.origins.settle()
@@ -65,9 +66,10 @@ export async function collectObjects(member: Collector, shared: SharedStore): Pr
   await shared.origins.countSweep().catch((error: unknown) => failures.set('the counter', asCardumenError(error)))
   for await (const entries of new Scanner(member).pages(loosePrefix)) await forEach(entries, removeIfAbandoned)
   // References and locations are both in the order of their digests. The references only select what the engine is asked about.
-  const referenceRows = referencedDigests(member, retained)
+  const after = turn?.after
+  const referenceRows = referencedDigests(member, retained, after && referencePrefix + after)
   let referenced = await referenceRows.next()
-  for await (const entries of new Scanner(member).pages(locationPrefix)) {
+  for await (const entries of new Scanner(member).pages(locationPrefix, after && locationPrefix + after)) {
     const suspects: Entry[] = []
     for (const entry of entries) {
       const digest = entry.key.slice(locationPrefix.length)
@@ -75,10 +77,13 @@ export async function collectObjects(member: Collector, shared: SharedStore): Pr
       if (referenced.value !== digest) suspects.push(entry)
     }
     await forEach(suspects, removeIfUnreferenced)
+    const last = entries.at(-1)
+    if (last !== undefined) await turn?.onProgress(last.key.slice(locationPrefix.length))
   }
   while (referenced.done !== true) referenced = await referenceRows.next()
   for await (const entries of new Scanner(member).pages(loosePrefix)) await forEach(entries, removeIfReplaced)
-  await retained.ageErasures(graceMs)
+  await retained.ageErasures(graceMs, after === undefined ? undefined : turn?.start)
+  await turn?.onFinished()
   for (const failure of failures.values()) throw failure
 }
 
@@ -107,7 +112,11 @@ export async function detachObjects(member: Collector, shared: SharedStore): Pro
 }
 
 /** Removes the references whose holder is gone as it passes them. */
-async function* referencedDigests(member: Collector, retained: RetainedReferences): AsyncGenerator<string, undefined> {
-  for await (const entries of new Scanner(member).pages(referencePrefix))
+async function* referencedDigests(
+  member: Collector,
+  retained: RetainedReferences,
+  afterKey: string | undefined,
+): AsyncGenerator<string, undefined> {
+  for await (const entries of new Scanner(member).pages(referencePrefix, afterKey))
     for (const { key } of await withoutAbandoned(member, retained, entries)) yield key.split('/', 2)[1] ?? ''
 }

@@ -7,7 +7,7 @@
  *   content-store/choice           the store for new contents, and every bucket that the system has used
  *   content-store/erased/<hash>    owners whose values get no grace (`retained-references.ts`)
  *   content-store/origins          which database may remove which objects (`object-origins.ts`)
- *   content-store/swept            when the last sweep began
+ *   content-store/swept            when the last sweep began, and how far it has come (`sweep-turns.ts`)
  */
 import type { Condition, Entry, Operation } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../store/row-formats.ts'

@@ -25,6 +25,7 @@ import {
   readGraceMs,
 } from './interface.ts'
 import { decodeLocation, locationPrefix, unchanged } from './object-rows.ts'
+import type { SweepStart } from './sweep-turns.ts'
 
 /** Bounds the memory of one sweep; further erasures wait for the next. Each erasure counts as at least `ownersPerRowMin` owners. */
 const erasedOwnersMax = 500_000
@@ -94,13 +95,14 @@ export class RetainedReferences {
    * Notes in each erasure that a sweep has seen it, and deletes those seen more than `lifeMs` ago. Call this after a complete
    * pass over the references.
    * @param lifeMs - how long a sweep skips a new reference. An erasure lasts as long, so that it also applies to those.
+   * @param start - set if an earlier member began the pass. It has not applied the later erasures.
    */
-  async ageErasures(lifeMs: number): Promise<void> {
+  async ageErasures(lifeMs: number, start: SweepStart = { atMs: this.#beganAtMs, revision: Infinity }): Promise<void> {
     const { engine, clock } = this.#member
     for (const entry of this.#erasures) {
       const { key, revision } = entry
       const { owners, seen } = decodeRow(entry) as Erasure
-      if (seen !== undefined && Math.abs(this.#beganAtMs - seen.atMs) < lifeMs) continue
+      if (revision > start.revision || (seen !== undefined && Math.abs(start.atMs - seen.atMs) < lifeMs)) continue
       const write: Operation =
         seen === undefined
           ? { kind: 'put', key, value: encodeRow({ owners, seen: { atMs: clock.wallMs(), revision } }) }
