@@ -84,7 +84,7 @@ export const stagedFolders: readonly string[] = [
   .concat('examples')
 /** These simulate, load a second copy of a source file, start a daemon by its path, list the loaded sources, run the commands of a clone, or send code that imports the checkout by its own name. */
 const needsSources =
-  /^test\/(?:controls\/(?!processes)|durable\/(?:replay\/|controls\.)|compute\/starts|documents\/map-of|hosts\/postgres\/joining|members\/state|lab\/protocol)|^examples\/prices\//
+  /^test\/(?:controls\/(?!processes)|durable\/(?:replay\/|controls\.|staged-order\.)|compute\/starts|documents\/map-of|hosts\/postgres\/joining|members\/state|lab\/protocol)|^examples\/prices\//
 
 export function isStaged(path: string): boolean {
   return stagedFolders.some((folder) => path.startsWith(`${folder}/`)) && !needsSources.test(path)

@@ -135,7 +135,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ],
   ['Writes to a region under one lock', 'src/services/memory/interface.ts', 'changesMax'],
   ['Writers of shared memory in one process at once', 'src/services/memory/pager.ts', 'writersAtOnceMax'],
-  ['Time that a refused staged write is listed', 'src/store/absorber.ts', 'refusalsKeptDays'],
+  ['Time that a refused staged write is listed', 'src/store/staged-sweep.ts', 'refusalsKeptDays'],
   ['Time that an ended run is kept', 'src/platform/run-retention.ts', 'retentionDaysDefault'],
   ['State of an object, or a result', 'src/services/durable/objects/object-state.ts', 'stateBytesMax'],
   ['Time for a handler of an object', 'src/services/durable/objects/live-object.ts', 'timeLimitMsDefault'],

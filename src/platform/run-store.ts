@@ -195,6 +195,8 @@ export interface RunWrite {
   readonly ifVersion?: number | undefined
   /** The run must be running, and have this owner. */
   readonly ifOwner?: string | undefined
+  /** No row may ever have been added to the engine's `Staging`. An engine without one ignores this. */
+  readonly ifNeverStaged?: true | undefined
   /** Each part must have its version. With 0, it must be absent. */
   readonly ifParts?: readonly Omit<RunPart, 'value'>[] | undefined
   /** Needs `ifVersion`. A new run needs `input`, and any other keeps the input that it has unless one is given. */

@@ -29,13 +29,29 @@ export interface StagedRow {
   readonly value: Uint8Array
 }
 
-export interface Partitions {
-  /** Default: all. If a row from SQL is among or before their rows, all other rows before them are included too. */
-  readonly only?: readonly string[] | undefined
-  readonly except: readonly string[]
+export interface CommittedRow extends StagedRow {
+  /** Greater than that of every row which was committed before this one was added, or added earlier in its transaction. */
+  readonly position: number
+}
+
+/** A range, with both of its ends. */
+export type Positions = readonly [first: number, last: number]
+export const positionMax: number = Number.MAX_SAFE_INTEGER
+
+/** A read ends with the row that reaches this size. */
+export const bytesPerRead: number = 8 * 1_048_576
+
+/** Whether `Staging.read` may have left out later rows. */
+export function isFullPage({ rowsPerRead }: Pick<Staging, 'rowsPerRead'>, rows: readonly StagedRow[]): boolean {
+  return rows.length >= rowsPerRead || rows.reduce((sum, { value }) => sum + value.length, 0) >= bytesPerRead
 }
 
 export interface Staging {
+  readonly rowsPerRead: number
+  /** What `checkUse` has last found. It never changes back to false. */
+  readonly isInUse: boolean | undefined
+  /** Whether any transaction has ever added a row, even if it has not committed. See also `RunWrite.ifNeverStaged`. */
+  checkUse(): Promise<boolean>
   /**
    * Adds a row in a transaction of the program, and resolves to the id of that. It takes no lock that the engine needs.
    * @throws CardumenError `transaction-refused`.
@@ -47,10 +63,13 @@ export interface Staging {
   add(row: StagedRow): Promise<void>
   /** Those of the transactions that were committed or rolled back. */
   endedAmong(transactions: readonly string[]): Promise<readonly string[]>
-  /** The first committed rows, in the order in which they were added. */
-  read(partitions: Partitions): Promise<readonly StagedRow[]>
-  /** The partitions that begin with one of the prefixes and have a committed row, as of one moment. */
-  partitions(...prefixes: readonly string[]): Promise<readonly string[]>
+  /**
+   * The first page of committed rows, by position and as of one moment.
+   * @param among - ranges in ascending order. Default: all positions.
+   */
+  read(among?: readonly Positions[]): Promise<readonly CommittedRow[]>
+  /** The number of committed rows up to a position, and the position of the last of them, or 0. */
+  extent(upTo: number): Promise<{ readonly count: number; readonly last: number }>
   /** The position of the last committed row, or 0. It costs one look into an index. */
   lastPosition(): Promise<number>
   remove(ids: readonly string[]): Promise<void>

@@ -9,8 +9,8 @@ import type { Signal } from '../base/signal.ts'
 import { entriesOf } from '../kernel/engine-rows.ts'
 import type { Engine } from '../platform/engine.ts'
 import type { Staging } from '../platform/staging.ts'
-import { dropStaged, writeOf } from '../store/absorber.ts'
 import { carriedStaging } from '../store/carried-staging.ts'
+import { dropStaged, stagedPages, writeOf } from '../store/staged-rows.ts'
 import { pathOf } from '../store/row-formats.ts'
 import { serviceRowPrefix } from './compute/keeper/inspect.ts'
 import { discardMessages } from './coordination/topics/subscription.ts'
@@ -91,16 +91,8 @@ function add(listed: Listed, name: string, count = 1): void {
 }
 
 async function* discardStaged(engine: Engine, staging: Staging, isDryRun: boolean): Discarding {
-  for (;;) {
-    const rows = await staging.read({ except: [] })
-    const [first, ...others] = rows.map((row) => ({ kind: 'staged', name: writeOf(row).subject }) as const)
-    if (first === undefined) return
-    if (isDryRun) {
-      // Only the first page can be read.
-      yield [{ ...first, count: Math.max(1, (await staging.count()) - others.length) }, ...others]
-      return
-    }
-    await dropStaged(engine, staging, rows)
-    yield [first, ...others]
+  for await (const rows of stagedPages(staging)) {
+    if (!isDryRun) await dropStaged(engine, staging, rows)
+    yield rows.map((row) => ({ kind: 'staged', name: writeOf(row).subject }) as const)
   }
 }

@@ -2,8 +2,9 @@
 import { reportAs } from '../base/background-errors.ts'
 import { anyOutage, engineOutage } from '../base/temporary-errors.ts'
 import { carriedMarkKey, type Staging } from '../platform/staging.ts'
-import { Absorber, type AbsorberParts } from '../store/absorber.ts'
+import { Absorber } from '../store/absorber.ts'
 import { carriedStaging } from '../store/carried-staging.ts'
+import type { AbsorberParts } from '../store/staged-appliers.ts'
 import { StagedWrites } from '../store/staged-writes.ts'
 import { Topics } from './coordination/topics/client.ts'
 import type { DurableClient } from './durable/runs/client.ts'
@@ -14,6 +15,7 @@ import type { Contents } from './contents/client.ts'
 import type { DirectoryHost } from './naming/directory/host.ts'
 import { Resources } from './naming/resources/client.ts'
 import { QueuePaths } from './queue-paths.ts'
+import { keeperOf } from './refused-rows.ts'
 
 interface Services {
   readonly member: Member
@@ -60,7 +62,7 @@ export function pollForSqlCalls(services: Services, staging: Staging, workerCoun
 export async function absorbCarried(services: Services): Promise<void> {
   const { member } = services
   const absorb = async (): Promise<boolean> => {
-    if ((await new Absorber(await partsOf(services, carriedStaging(member.engine))).absorb()) !== 'done') return false
+    if (!(await new Absorber(await partsOf(services, carriedStaging(member.engine))).absorbAll())) return false
     await member.engine.delete(carriedMarkKey)
     return true
   }
@@ -81,6 +83,7 @@ async function partsOf(services: Services, staging: Staging): Promise<AbsorberPa
     staging,
     appliers: { ...runAppliers({ member, contents, starts: runs.starts }), publish: topics.applier() },
     translators: sqlTranslators({ member, starts: runs.starts, queueIdOf: (path) => queues.idOf(path) }),
+    keep: keeperOf(contents),
     warn: (text) => member.notices.tell(text),
   }
 }

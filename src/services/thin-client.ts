@@ -26,6 +26,7 @@ import { readRoot } from './naming/directory/root.ts'
 import { checkTarget } from './naming/resources/interface.ts'
 import { checkWrite } from './durable/replay/step.ts'
 import { QueuePaths } from './queue-paths.ts'
+import { keeperOf } from './refused-rows.ts'
 
 /** Members draw their incarnations from the engine's revisions, which stay below this. */
 const incarnationMin = 2 ** 48
@@ -85,7 +86,8 @@ export class ThinClient {
     })
     const appliers = runAppliers({ member, contents, starts: this.runs.starts })
     const translators = sqlTranslators({ member, starts: this.runs.starts, queueIdOf: (path) => queues.idOf(path) })
-    this.#staged = new StagedWrites({ member, staging: stagingOf(engine), appliers, translators, warn })
+    const keep = keeperOf(contents)
+    this.#staged = new StagedWrites({ member, staging: stagingOf(engine), appliers, translators, keep, warn })
   }
 
   /** Whether the engine has failed for good, as after a failover that lost commits. Only a new client works then. */

@@ -1,16 +1,16 @@
 /** Absorbers that die or are stopped at the worst moments, on the simulator's engine and a table in memory. */
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
-import { until } from '../../test/support/until.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { hostClock } from '../os/host-clock.ts'
-import type { Partitions, StagedRow, Staging } from '../platform/staging.ts'
+import type { CommittedRow, Staging } from '../platform/staging.ts'
 import { TestClient, TestTime } from '../simulator/engine/fixtures/test-time.ts'
 import { VirtualEngineStore } from '../simulator/engine/virtual-engine-store.ts'
-import { Absorber, type Applier } from './absorber.ts'
+import { Absorber } from './absorber.ts'
 import type { Participant } from './participant.ts'
 import { encodeRow } from './row-formats.ts'
-import { donePrefix, epochKey, refusedWrites } from './staged-rows.ts'
+import type { Applier } from './staged-appliers.ts'
+import { donePrefix, refusedWrites } from './staged-rows.ts'
 
 const dayMs = 86_400_000
 
@@ -18,10 +18,13 @@ function setUp(test: TestContext) {
   const time = new TestTime(1, { drivesItself: true })
   const engine = new VirtualEngineStore({ time, seed: 1 }).connect(new TestClient('m1', time))
   test.after(() => engine.close())
-  const world = { rows: [] as StagedRow[], applied: [] as string[], warnings: [] as string[], nowMs: dayMs }
-  const table: Pick<Staging, 'read' | 'remove'> = {
-    read: ({ except }: Partitions) =>
-      Promise.resolve(world.rows.filter(({ partition }) => !except.includes(partition))),
+  const world = { rows: [] as CommittedRow[], applied: [] as string[], warnings: [] as string[], nowMs: dayMs }
+  const table: Pick<Staging, 'rowsPerRead' | 'read' | 'remove'> = {
+    rowsPerRead: 256,
+    read: (among = []) =>
+      Promise.resolve(
+        world.rows.filter(({ position }) => among.some(([first, last]) => position >= first && position <= last)),
+      ),
     remove: (ids) => Promise.resolve(void (world.rows = world.rows.filter(({ id }) => !ids.includes(id)))),
   }
   const absorber = (before: (subject: string) => unknown = () => undefined, changes: Partial<Staging> = {}) => {
@@ -39,18 +42,25 @@ function setUp(test: TestContext) {
       } as unknown as Participant,
       staging: { ...table, ...changes } as Staging,
       appliers: { note },
+      keep: (kept) => Promise.resolve({ kept, conditions: [] }),
       warn: (text) => void world.warnings.push(text),
     })
   }
+  let position = 0
   const stage = (id: string, partition = 'one', kind = 'note'): unknown =>
-    world.rows.push({ id, partition, value: encodeRow({ kind, subject: id, bytes: new Uint8Array(0) }) })
+    world.rows.push({
+      id,
+      position: ++position,
+      partition,
+      value: encodeRow({ kind, subject: id, bytes: new Uint8Array(0) }),
+    })
   /** Lets time pass, and takes in a row, which begins a sweep. */
   const sweepAfter = async (passedMs: number): Promise<void> => {
-    const before = (await engine.get(epochKey))?.revision
     world.nowMs += passedMs
     stage(`tick ${world.nowMs}`, 'ticks')
-    await absorber().absorb()
-    await until(async () => (await engine.get(epochKey))?.revision !== before)
+    const sweeper = absorber()
+    await sweeper.absorbAll()
+    await sweeper.sweep()
   }
   const applied = (): string[] => world.applied.filter((subject) => !subject.startsWith('tick'))
   return { engine, world, absorber, stage, sweepAfter, applied }
@@ -60,9 +70,9 @@ describe('an absorber', () => {
   it('applies nothing twice after one that died before it removed its rows', async (test) => {
     const { world, absorber, stage, applied } = setUp(test)
     for (const id of ['a', 'b']) stage(id)
-    await assert.rejects(absorber(undefined, { remove: () => Promise.reject(new Error('killed')) }).absorb())
+    await assert.rejects(absorber(undefined, { remove: () => Promise.reject(new Error('killed')) }).absorbAll())
     stage('c')
-    assert.equal(await absorber().absorb(), 'done')
+    assert.equal(await absorber().absorbAll(), true)
     assert.deepEqual([applied(), world.rows], [['a', 'b', 'c'], []])
   })
 
@@ -72,12 +82,13 @@ describe('an absorber', () => {
       await sweepAfter(0)
       const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       stage('a')
-      const stopped = absorber(() => (reached.resolve(), resumed.promise)).absorb()
+      const stopped = absorber(() => (reached.resolve(), resumed.promise)).absorbAll()
       await reached.promise
-      await absorber().absorb()
-      if (isSwept) await until(() => sweepAfter(dayMs).then(async () => !(await engine.get(`${donePrefix}a`))))
+      await absorber().absorbAll()
+      if (isSwept) for (const passedMs of [dayMs, dayMs]) await sweepAfter(passedMs)
+      assert.equal((await engine.get(`${donePrefix}a`)) === undefined, isSwept)
       resumed.resolve()
-      assert.equal(await stopped, isSwept ? 'done' : 'overtaken')
+      assert.equal(await stopped, true)
       assert.deepEqual(applied(), ['a'])
     })
 
@@ -88,7 +99,7 @@ describe('an absorber', () => {
     stage('failing', 'two')
     stage('free', 'three')
     const failure = new CardumenError('disk-failed', 'The disk is broken.')
-    assert.equal(await absorber((subject) => subject === 'failing' && Promise.reject(failure)).absorb(), 'left')
+    assert.equal(await absorber((subject) => subject === 'failing' && Promise.reject(failure)).absorbAll(), false)
     assert.deepEqual([applied(), world.rows.length], [['free'], 3])
     assert.match(world.warnings.join(), /held up.*disk is broken/)
   })
@@ -98,10 +109,12 @@ describe('an absorber', () => {
     const listed = (): Promise<string[]> => Array.fromAsync(refusedWrites(engine), ({ code }) => code)
     await sweepAfter(0)
     for (const id of ['refused', 'next']) stage(id)
-    await absorber((subject) => subject === 'refused' && Promise.reject(new CardumenError('run-ended', 'No.'))).absorb()
+    await absorber(
+      (subject) => subject === 'refused' && Promise.reject(new CardumenError('run-ended', 'No.')),
+    ).absorbAll()
     await sweepAfter(29 * dayMs)
     assert.deepEqual([applied(), await listed()], [['next'], ['run-ended']])
-    // The end of the last sweep may overtake the next one.
-    await until(() => sweepAfter(2 * dayMs).then(async () => (await listed()).length === 0))
+    await sweepAfter(2 * dayMs)
+    assert.deepEqual(await listed(), [])
   })
 })

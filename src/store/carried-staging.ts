@@ -3,28 +3,42 @@ import { CardumenError } from '../base/cardumen-error.ts'
 import { fromUtf8Lenient } from '../base/text.ts'
 import { pagesOf } from '../kernel/engine-rows.ts'
 import { type Engine, type Entry, operationsPerTransactionMax } from '../platform/engine.ts'
-import { carriedPrefix, type StagedRow, type Staging } from '../platform/staging.ts'
+import { carriedPrefix, type CommittedRow, isFullPage, positionMax, type Staging } from '../platform/staging.ts'
+
+const rowsPerRead = 256
 
 /** No row is ever added. */
 export function carriedStaging(engine: Engine): Staging {
   const refuse = (): Promise<never> =>
     Promise.reject(new CardumenError('transaction-refused', 'Only a system in PostgreSQL can stage writes.'))
+  const extent: Staging['extent'] = async (upTo) => {
+    const found = { count: 0, last: 0 }
+    for await (const { entries } of pagesOf(engine, carriedPrefix))
+      for (const { position } of entries.map(rowOf).filter((row) => row.position <= upTo)) {
+        found.count++
+        found.last = position
+      }
+    return found
+  }
   return {
+    rowsPerRead,
+    isInUse: true,
+    checkUse: refuse,
     addIn: refuse,
     hasSqlStartIn: refuse,
     add: refuse,
     endedAmong: refuse,
-    partitions: refuse,
     lastPosition: refuse,
     onRows: () => undefined,
-    async read({ only, except }) {
-      for await (const { entries } of pagesOf(engine, carriedPrefix)) {
-        const rows = entries
-          .map(rowOf)
-          .filter(({ partition }) => !except.includes(partition) && (only?.includes(partition) ?? true))
-        if (rows.length > 0) return rows
-      }
-      return []
+    async read(among = [[0, positionMax]]) {
+      const rows: CommittedRow[] = []
+      for await (const { entries } of pagesOf(engine, carriedPrefix))
+        for (const row of entries.map(rowOf)) {
+          if (!among.some(([first, last]) => row.position >= first && row.position <= last)) continue
+          rows.push(row)
+          if (isFullPage({ rowsPerRead }, rows)) return rows
+        }
+      return rows
     },
     async remove(ids) {
       const left = new Set(ids)
@@ -37,16 +51,14 @@ export function carriedStaging(engine: Engine): Staging {
         if (left.size === 0) return
       }
     },
-    async count() {
-      let count = 0
-      for await (const { entries } of pagesOf(engine, carriedPrefix)) count += entries.length
-      return count
-    },
+    extent,
+    count: async () => (await extent(positionMax)).count,
   }
 }
 
-function rowOf({ key, value }: Entry): StagedRow {
+function rowOf({ key, value }: Entry): CommittedRow {
   const end = value.indexOf(0)
   const id = key.slice(key.indexOf('/', carriedPrefix.length) + 1)
-  return { id, partition: decodeURI(fromUtf8Lenient(value, 0, end)), value: value.subarray(end + 1) }
+  const position = Number.parseInt(key.slice(carriedPrefix.length), 10)
+  return { id, position, partition: decodeURI(fromUtf8Lenient(value, 0, end)), value: value.subarray(end + 1) }
 }

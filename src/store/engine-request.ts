@@ -48,7 +48,8 @@ export class WriteGuard {
   obstacle: string | undefined
   /** The time for a part of the request that must not make it fail. */
   readonly spareMs: number
-  readonly #engine: Pick<Engine, 'transact'>
+  /** Gets the transactions. */
+  writer: Pick<Engine, 'transact'>
   /** The number of writes sent, except those that failed without effect. */
   #writes = 0
   #givenUp: CardumenError | undefined
@@ -57,7 +58,7 @@ export class WriteGuard {
 
   constructor(engine: Pick<Engine, 'transact'>, timeoutMs: number = timeoutMsDefault) {
     this.spareMs = timeoutMs / 4
-    this.#engine = engine
+    this.writer = engine
   }
 
   get mayHaveWritten(): boolean {
@@ -76,7 +77,7 @@ export class WriteGuard {
   }
 
   transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.write(() => this.#engine.transact(transaction))
+    return this.write(() => this.writer.transact(transaction))
   }
 
   async write<Answer>(send: () => Promise<Answer>): Promise<Answer> {

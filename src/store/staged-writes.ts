@@ -8,25 +8,25 @@
  */
 import { reportAs } from '../base/background-errors.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
-import { chunksOf } from '../base/chunks.ts'
 import type { Signal } from '../base/signal.ts'
 import { anyOutage, engineOutage } from '../base/temporary-errors.ts'
 import { settlesWithin, sleep, timerMsMax } from '../kernel/sleep.ts'
 import type { Cancel } from '../platform/clock.ts'
-import { sqlPartitionPrefix, type StagedRow } from '../platform/staging.ts'
-import { Absorber, type AbsorberParts } from './absorber.ts'
+import type { StagedRow } from '../platform/staging.ts'
+import { Absorber, type Concern } from './absorber.ts'
 import { type Request, request, type WriteGuard } from './engine-request.ts'
+import type { HeldWrite } from './held-rows.ts'
 import { decodeRow, encodeRow } from './row-formats.ts'
+import type { AbsorberParts } from './staged-appliers.ts'
 import { refusedPrefix, type RefusedWrite, stagedBellKey, type StagedWrite } from './staged-rows.ts'
 
-const partitionsAtOnce = 256
 const askMsMin = 2
 const askMsMax = 1_000
 /** The delay before the next poll is this share of the transaction's age. */
 const askShare = 0.25
 /**
  * An engine object reports staged rows at each read of its log. After a pass, a member ignores these reports for this
- * long.
+ * long, and leaves the rows alone that it has found to be held up.
  */
 const restMs = 1_000
 
@@ -61,7 +61,7 @@ export class StagedWrites {
   #nextAsk: { readonly atMs: number; readonly cancel: Cancel } | undefined
   #isAsking = false
   #passes: 'none' | 'running' | 'due again' = 'none'
-  #rest = { untilMs: -Infinity, hasLost: false }
+  #restsUntilMs = -Infinity
 
   constructor(parts: AbsorberParts) {
     this.#parts = parts
@@ -111,31 +111,22 @@ export class StagedWrites {
     return added.then(() => this.#ring())
   }
 
-  /** Makes the committed rows of the partition take effect, as far as this process can. @throws CardumenError what the engine throws. */
-  async catchUp(partition: string): Promise<void> {
-    await this.#absorber.absorb([partition])
+  /**
+   * Makes the committed rows take effect, as far as this process can. Resolves to those of the concern that are held up.
+   * @throws CardumenError what the engine throws.
+   */
+  catchUp(concern: Concern): Promise<readonly HeldWrite[]> {
+    return this.#absorber.absorb(concern)
   }
 
   /** Like `catchUp` for all partitions. Resolves to whether no row is left. */
-  async catchUpEverything(): Promise<boolean> {
-    return (await this.#absorber.absorb()) === 'done'
+  catchUpEverything(): Promise<boolean> {
+    return this.#absorber.absorbAll()
   }
 
-  /** Like `catchUp`, and also for the rows from SQL, which may belong to any partition. Call it when a run seems to be missing. */
-  async catchUpWithSql(partition: string): Promise<void> {
-    const partitions = await this.#parts.staging.partitions(partition, sqlPartitionPrefix)
-    for (const only of chunksOf(partitions, partitionsAtOnce)) await this.#absorber.absorb(only)
-  }
-
-  /** Like `catchUp` for many partitions. Resolves to the writes that are left. */
-  async catchUpAll(partitions: readonly string[], signal: Signal): Promise<StagedWrite[]> {
-    const left: StagedWrite[] = []
-    for (const only of chunksOf(partitions, partitionsAtOnce)) {
-      if (signal.aborted) throw signal.reason
-      if ((await this.#absorber.absorb(only)) === 'done') continue
-      for (const partition of only) left.push(...(await this.#absorber.writesIn(partition)))
-    }
-    return left
+  /** A pass begins the sweep in the background. A process that is about to leave awaits this. */
+  sweep(): Promise<void> {
+    return this.#absorber.sweep()
   }
 
   /**
@@ -143,19 +134,18 @@ export class StagedWrites {
    * is harmless.
    */
   onRows(isRung: boolean): void {
-    const { untilMs, hasLost } = this.#rest
-    if (this.#parts.member.clock.now() < untilMs && (hasLost || !isRung)) return
+    if (!isRung && this.#parts.member.clock.now() < this.#restsUntilMs) return
     if (this.#passes === 'none') void this.#absorbAll()
     else if (isRung) this.#passes = 'due again'
   }
 
   async #absorbAll(): Promise<void> {
     const { member } = this.#parts
-    const isDueAgain = (): boolean => this.#passes === 'due again' && !this.#rest.hasLost
+    const isDueAgain = (): boolean => this.#passes === 'due again'
     do {
       this.#passes = 'running'
-      const end = await this.#absorber.absorb().catch(reportAs(member, 'apply staged writes', anyOutage))
-      this.#rest = { untilMs: member.clock.now() + restMs, hasLost: end === 'overtaken' }
+      await this.#absorber.absorbAll(restMs).catch(reportAs(member, 'apply staged writes', anyOutage))
+      this.#restsUntilMs = member.clock.now() + restMs
     } while (isDueAgain() && member.endError === undefined)
     this.#passes = 'none'
   }
@@ -179,7 +169,7 @@ export class StagedWrites {
         progress.obstacle = 'The transaction that starts the run has not ended. Await the run after the commit.'
         await this.#until(ended.promise, progress.signal)
         progress.obstacle = undefined
-        while ((await this.#absorber.absorb([partition])) !== 'done')
+        while ((await this.catchUp({ partitions: [partition] })).length > 0)
           await sleep(member.clock, askMsMax, progress.signal)
         const entry = await member.engine.get(refusedPrefix + id)
         if (entry === undefined) return
@@ -227,8 +217,8 @@ export class StagedWrites {
   async #absorbEnded(asked: readonly Pending[]): Promise<readonly Pending[]> {
     const ids = new Set(await this.#parts.staging.endedAmong([...new Set(asked.map((each) => each.transaction))]))
     const ended = asked.filter(({ transaction }) => ids.has(transaction))
-    if (ended.length > 0 && (await this.#absorber.absorb(ended.map(({ partition }) => partition))) === 'left')
-      await this.#ring()
+    const partitions = [...new Set(ended.map(({ partition }) => partition))]
+    if (ended.length > 0 && (await this.catchUp({ partitions })).length > 0) await this.#ring()
     return ended
   }
 

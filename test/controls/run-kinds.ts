@@ -314,7 +314,10 @@ function stagedKind(
       const piece = runPiece(site, terms, oneEffect)
       const isStaged = () =>
         site.on(
-          async ({ internals }) => (await internals.member.engine.staging?.partitions(partitionOf(id)))?.length !== 0,
+          async ({ internals }) =>
+            (await internals.member.engine.staging?.read())?.some(({ partition }) =>
+              partition.startsWith(partitionOf(id)),
+            ) === true,
         )
       assert.ok(await isStaged(), 'The start has taken effect by itself.')
       const asked = { key: id, person, deadlineAtMs, attempts, failures: 0, crashes: 0 }

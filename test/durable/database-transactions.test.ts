@@ -338,7 +338,7 @@ describe('with PostgreSQL', needsPostgres, () => {
       for (const line of lines) await first.publish(Orders, line, { transaction })
       for (const line of lines.slice(0, 40)) await run.send('line', line, { transaction })
       await transaction.query('commit')
-      await Promise.all(all.map(async (each) => (await each.internals.staged()).catchUp('topic /topics/orders')))
+      await Promise.all(all.map(async (each) => (await each.internals.staged()).catchUpEverything()))
       await first.publish(Orders, 'last')
       assert.deepEqual(await published(first, 301), [...lines, 'last'])
       await first.serve(Shop)

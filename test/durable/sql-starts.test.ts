@@ -1,11 +1,15 @@
 /** `cardumen.start` and `cardumen.send` in SQL: what arrives, what is refused, and in which order. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { z } from 'zod'
 import { Surveyor } from '../../src/admin/problems/problem-survey.ts'
 import { refusalProblems, waitingWriteProblems } from '../../src/admin/problems/work-problems.ts'
 import { decode } from '../../src/base/codec/codec.ts'
+import { checked, defineWork, type StartOptions } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
+import { readRefusedCall } from '../../src/services/refused-calls.ts'
 import { existingRun } from '../../src/services/durable/runs/state/rows.ts'
+import { refusedPrefix, refusedWrites } from '../../src/store/staged-rows.ts'
 import { furtherVariant, isThorough } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { fc } from '../support/seeded-properties.ts'
@@ -327,9 +331,8 @@ describe('a call in SQL', needsPostgres, () => {
     await own.system.directory.create('folder')
     await own.start('echo', [1], { key: 'taken', ...later })
     const refusals: readonly (readonly [call: string, code: string])[] = [
-      [`send('absent', 'decision', '{"amount": 19.90}')`, 'run-unknown'],
+      [`send('absent', 'decision', jsonb_build_object('amount', 19.90, 'text', repeat('x', 2000000)))`, 'run-unknown'],
       [`start('desk', 'echo', '[2]', '{"key": "taken"}')`, 'run-exists'],
-      [`start('desk', 'ticket', '[{}]')`, 'option-invalid'],
       [`start('desk', 'echo', '[]', '{"queue": "/queues/a", "priority": 256}')`, 'option-invalid'],
       [`start('desk', 'echo', '[]', '{"group": "no queue"}')`, 'option-invalid'],
       [`start('desk', 'echo', '[]', '{"queue": "/queues/../a"}')`, 'name-invalid'],
@@ -347,14 +350,70 @@ describe('a call in SQL', needsPostgres, () => {
       own.command('work', 'staged', '--json'),
     ])
     assert.equal(status.code, 1)
-    assert.match(status.stdout, /Refused after the commit: 9 starts or messages/)
+    assert.match(status.stdout, /Refused after the commit: 8 starts or messages/)
     const { id, value } = JSON.parse(list.stdout.split('\n')[0] ?? '') as { id: string; value: { value: unknown } }
-    assert.deepEqual(value.value, { amount: 19.9 })
+    assert.deepEqual(value.value, { amount: 19.9, text: 'x'.repeat(2_000_000) })
     assert.ok(status.stdout.includes(`cardumen work staged --remove ${id}`))
     await own.command('work', 'staged', '--remove', id)
     assert.equal((await own.refused()).length, refusals.length - 1)
     await own.command('work', 'staged', '--remove', '--all')
     assert.deepEqual(await refusalProblems(own.system), [])
+  })
+
+  it("keeps its place in a group before a small call and a direct start, also as the system's first", async () => {
+    await using own = await SqlSite.open(server)
+    own.hold()
+    const seen: number[] = []
+    const index = defineWork('index', { put: (id: number, _text?: string) => void seen.push(id) })
+    await own.system.queue('/queues/index', { perGroup: 1 }).describe()
+    await own.system.serve(index)
+    const options = { queue: '/queues/index', group: 'article' }
+    const put = own.system.open(index).put.with(options)
+    await put(0)
+    for (const first of [1, 4]) {
+      for (const args of [[first, 'x'.repeat(100_000)], [first + 1]])
+        await own.sql(`select cardumen.start('index', 'put', $1, $2)`, [JSON.stringify(args), options])
+      await put(first + 2)
+    }
+    assert.deepEqual(seen, [0, 1, 2, 3, 4, 5, 6])
+  })
+
+  it('reaches the failure handler if its arguments lack the value for its key', async () => {
+    const causes: unknown[] = []
+    const declared = { onFailure: 'report', fromArguments: { key: 'ship-{0.id}' } } as const
+    const functions = {
+      ship: checked([z.object({ id: z.string() })], () => undefined),
+      unchecked: (_: { id: string }) => undefined,
+      report: (error: { code: string }) => void causes.push(error.code),
+    }
+    await site.system.serve(
+      defineWork('shop', functions, { defaults: { functions: { ship: declared, unchecked: declared } } }),
+    )
+    await site.sql(`select cardumen.start('shop', name, '[{}]') from unnest('{ship,unchecked}'::text[]) name`)
+    assert.deepEqual(await site.refused(), [])
+    await until(() => causes.length === 2)
+    assert.deepEqual(new Set(causes), new Set(['input-refused', 'option-invalid']))
+  })
+
+  it('refuses a later start from TypeScript under its key, which is kept whole', async () => {
+    const transaction = await site.session('app')
+    const large = 'x'.repeat(100_000)
+    const options = { key: 'raced', queue: '/queues/raced', group: 'ana', tags: ['one'] } satisfies StartOptions
+    await transaction.query('begin')
+    await site.sql(`select cardumen.start('desk', 'echo', '[]', '{"key": "raced"}')`, undefined, transaction)
+    await site.system
+      .open(desk)
+      .echo.with({ ...options, transaction })
+      .start(large)
+    await transaction.query('commit')
+    await site.refused()
+    const { member, contents } = site.system.internals
+    const [refused] = await Array.fromAsync(refusedWrites(member.engine))
+    assert.ok(refused !== undefined)
+    const { value, call } = await readRefusedCall(member.engine, contents, refused)
+    assert.deepEqual(value, [large])
+    assert.partialDeepStrictEqual(call, { work: 'desk', function: 'echo', options })
+    await member.engine.delete(refusedPrefix + refused.id)
   })
 
   it('leaves a run with a problem if the work has no such function', async () => {

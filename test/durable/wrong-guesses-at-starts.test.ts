@@ -6,7 +6,6 @@ import { z } from 'zod'
 import { defineWork, join, step, type System } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
 import { playOnHosts } from '../../src/simulator/members/fixtures/on-hosts.ts'
-import { runPartitionOf } from '../../src/services/durable/runs/state/rows.ts'
 import { StagedWrites } from '../../src/store/staged-writes.ts'
 import { slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
@@ -197,7 +196,7 @@ it('a write that another process has staged is late for a read, and precedes a c
 
   for (const run of [read, changed]) assert.equal((await run.describe()).state, 'ready')
   await changed.runNow()
-  assert.deepEqual(await system.internals.member.engine.staging?.partitions(''), [runPartitionOf(read.key)])
+  assert.equal(await system.internals.member.engine.staging?.count(), 0)
   await system.serve(work)
   assert.deepEqual([await changed.result(), await read.result()], ['heard', 'heard'])
 })

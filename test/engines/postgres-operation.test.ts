@@ -114,12 +114,12 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
     await using engine = await open(server.newSystem())
     await using transaction = await transactionOn(server)
     await standby.stop('immediate')
-    assert.deepEqual(await engine.staging.read({ except: [] }), [])
+    assert.deepEqual(await engine.staging.read(), [])
     await engine.staging.addIn(transaction, rowOf('lost'))
     const committed = transaction.query('commit')
     await until(async () => (await server.endWaits('pg_cancel_backend')) > 0)
     await committed
-    await assertWaitsForStandby(server, engine.staging.read({ except: [] }))
+    await assertWaitsForStandby(server, engine.staging.read())
   })
 
   it('a standby that has not replayed the system yet does not end an engine, nor does its promotion', async (test) => {
@@ -375,7 +375,7 @@ describe('PostgreSQL in operation', { ...needsPooler, concurrency: 4 }, () => {
     await until(async () => (await shared.sql(tries)).length > 0)
     await late.query('commit')
     assert.deepEqual(
-      (await staging.read({ except: [] })).map(({ id }) => id),
+      (await staging.read()).map(({ id }) => id),
       ['late'],
     )
     await staging.remove(['late'])

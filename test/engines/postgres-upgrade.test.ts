@@ -101,7 +101,7 @@ describe(
         await assert.rejects(open(), { code: 'state-newer' })
         await using engine = await openPostgresEngine({ address })
         assert.deepEqual(
-          (await engine.staging.read({ except: [] })).map(({ id }) => id),
+          (await engine.staging.read()).map(({ id }) => id),
           ['accepted'],
         )
         await assertWorks(engine, written)

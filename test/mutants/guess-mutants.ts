@@ -19,7 +19,7 @@ export const guessMutants: readonly TestedMutant[] = [
     name: 'change-misses-staged-start',
     breaks: 'A cancellation or a deletion does not see a start that was committed before it.',
     file: `${runs}/start/committed-starts.ts`,
-    find: 'if (staging === undefined) return []',
+    find: 'if (this.#member.engine.staging === undefined) return []',
     replace: 'return []',
     test: stagedStarts,
   },

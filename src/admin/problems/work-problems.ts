@@ -2,7 +2,7 @@
 import { attempt } from '../../base/thrown.ts'
 import { isCommand } from '../../kernel/member-role.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
-import { sqlPartitionPrefix } from '../../platform/staging.ts'
+import { sqlPartitionPrefix, type StagedRow } from '../../platform/staging.ts'
 import { workNameOf } from '../../platform/work-targets.ts'
 import { queuePath as programsQueue } from '../../services/detached/interface.ts'
 import { hostRows, lendingRows } from '../../node/hosts/host-rows.ts'
@@ -29,8 +29,7 @@ import { cacheHostsOf, readDrainedHosts } from '../../services/members/drained-h
 import { lostSegments } from '../../services/memory/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { RowTable } from '../../store/row-formats.ts'
-import { writeOf } from '../../store/absorber.ts'
-import { refusedWrites, stagedAtMsOf } from '../../store/staged-rows.ts'
+import { refusedWrites, stagedAtMsOf, stagedPages, writeOf } from '../../store/staged-rows.ts'
 import { counted, duration } from '../units.ts'
 import { type Problem, problem } from './system-problem.ts'
 import { aboutProgram } from './program-problems.ts'
@@ -253,8 +252,11 @@ export async function waitingWriteProblems(system: System, nowMs: number, isDueO
   const { engine } = system.internals.member
   const { staging } = engine
   const lacksMember = !isDueOnly && system.members().every(isCommand)
-  const rows = (await staging?.read({ except: [] })) ?? []
-  const first = rows.find(({ partition }) => lacksMember || partition.startsWith(sqlPartitionPrefix))
+  let first: StagedRow | undefined
+  for await (const rows of stagedPages(staging)) {
+    first = rows.find(({ partition }) => lacksMember || partition.startsWith(sqlPartitionPrefix))
+    if (first !== undefined) break
+  }
   if (first === undefined) return []
   // Where workers run on demand, a write waits for the next one.
   const waitMsMax = (await readAllWorkedOff(engine, nowMs)).size > 0 ? overdueAfterMs : stagedMsMax

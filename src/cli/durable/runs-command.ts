@@ -203,11 +203,11 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
 /** The command changes the runs that it has listed, so it cannot wait for a start that is held. */
 async function applyCommittedStarts({ internals }: System, options: Options): Promise<void> {
   const { mayMatch } = await import('../../services/durable/runs/client.ts')
-  for (const start of await internals.runs.committed.apply({ timeoutMs: Infinity }))
-    if (mayMatch(start, filterOf(options)))
-      note(
-        `The start of ${shellWord(start.claim.key)} has yet to take effect, so it is left out: repeat the command later.`,
-      )
+  const filter = filterOf(options)
+  for (const { key } of await internals.runs.committed.apply({ timeoutMs: Infinity }, (start) =>
+    mayMatch(start, filter),
+  ))
+    note(`The start of ${shellWord(key)} has yet to take effect, so it is left out: repeat the command later.`)
 }
 
 function finderOf({ runs, internals }: System, { stuck }: Options): Finder {

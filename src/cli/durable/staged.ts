@@ -1,19 +1,23 @@
 /** `cardumen work staged`: lists the writes that were committed with a program's transaction, and refused afterwards. */
 import { chunksOf } from '../../base/chunks.ts'
-import { decode } from '../../base/codec/codec.ts'
-import { fromUtf8Lenient } from '../../base/text.ts'
-import { attempt } from '../../base/thrown.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import { plain } from '../../node/local/plain-value.ts'
 import { type Engine, operationsPerTransactionMax } from '../../platform/engine.ts'
-import { writeOf } from '../../store/absorber.ts'
-import { refusedPrefix, type RefusedWrite, refusedWrites, stagedAtMsOf } from '../../store/staged-rows.ts'
+import type { System } from '../../services/system.ts'
+import {
+  refusedPrefix,
+  type RefusedWrite,
+  refusedWrites,
+  stagedAtMsOf,
+  stagedPages,
+  writeOf,
+} from '../../store/staged-rows.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { usageError } from '../../admin/errors.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { type Column, tableOf } from '../shell/table.ts'
-import { note, print } from '../shell/terminal.ts'
+import { note, outputDrained, print } from '../shell/terminal.ts'
 
 type Listed = RefusedWrite & { readonly id: string }
 
@@ -21,12 +25,12 @@ export const stagedCommand = defineCommand({
   name: 'staged',
   summary: 'list writes that were refused after their commit',
   description:
-    'Lists the starts and messages that a program committed with its own transaction or in SQL, or a client published, and that were refused afterwards.\nThey are kept for 30 days. With --json, each has its arguments or its message, if these are at most 64 KiB. One from SQL has its whole call.',
+    'Lists the starts and messages that a program committed with its own transaction or in SQL, or a client published, and that were refused afterwards.\nThey are kept for 30 days. With --json, each has its whole call. From SQL, that is the field value. From TypeScript, value has the arguments or the message, and call the rest.',
   inputs: [
     argument('[id]', 'with --remove: the id of one write'),
     option('--remove', 'take the write off the list'),
     option('--all', 'with --remove: take all refused writes off the list'),
-    option('--waiting', 'list the first writes that have yet to take effect instead').conflicts('remove'),
+    option('--waiting', 'list the writes that have yet to take effect instead').conflicts('remove'),
     option('--json', 'print JSON, one line per write'),
   ],
   examples: [
@@ -47,21 +51,32 @@ export const stagedCommand = defineCommand({
       else note(removed ? 'Removed.' : 'There is no such write.')
       return removed ? exitCode.ok : exitCode.failed
     }
-    const refused = await Array.fromAsync(refusedWrites(engine))
-    if (json === true)
-      for (const { bytes, ...facts } of refused)
-        print(JSON.stringify(plain({ ...facts, value: bytes && attempt(() => valueOf(facts.kind, bytes)) }, false)))
-    else if (refused.length === 0) note('No staged write was refused.')
-    else print(tableOf(columns, refused))
+    await (json === true ? printCalls(system) : listRefused(engine))
     const count = (await engine.staging?.count()) ?? 0
     if (count > 0) note(`Committed and waiting for a member: ${count}.`)
     return exitCode.ok
   },
 })
 
+async function listRefused(engine: Engine): Promise<void> {
+  const refused = await Array.fromAsync(refusedWrites(engine), ({ kept: _, bytes: __, ...facts }) => facts)
+  if (refused.length === 0) note('No staged write was refused.')
+  else print(tableOf(columns, refused))
+}
+
+async function printCalls({ internals: { member, contents } }: System): Promise<void> {
+  const { readRefusedCall } = await import('../../services/refused-calls.ts')
+  for await (const refused of refusedWrites(member.engine)) {
+    const { kept: _, bytes: __, ...facts } = refused
+    print(JSON.stringify(plain({ ...facts, ...(await readRefusedCall(member.engine, contents, refused)) }, false)))
+    await outputDrained()
+  }
+}
+
 async function listWaiting({ staging }: Engine, isJson: boolean): Promise<number> {
-  const rows = (await staging?.read({ except: [] })) ?? []
-  const writes = rows.map((row) => ({ id: row.id, atMs: stagedAtMsOf(row), subject: writeOf(row).subject }))
+  const writes: Pick<Listed, 'id' | 'atMs' | 'subject'>[] = []
+  for await (const rows of stagedPages(staging))
+    writes.push(...rows.map((row) => ({ id: row.id, atMs: stagedAtMsOf(row), subject: writeOf(row).subject })))
   if (isJson) for (const write of writes) print(JSON.stringify(write))
   else if (writes.length === 0) note('No staged write is waiting.')
   else print(tableOf(columnsOf('CALLED'), writes))
@@ -79,11 +94,6 @@ async function removeAll(engine: Engine, isJson: boolean): Promise<number> {
     }
   if (!isJson) note(`Removed: ${count}.`)
   return exitCode.ok
-}
-
-/** For a call from SQL, the whole call. */
-function valueOf(kind: string | undefined, bytes: Uint8Array): unknown {
-  return kind?.endsWith('-json') === true ? JSON.parse(fromUtf8Lenient(bytes)) : decode(bytes)
 }
 
 function columnsOf(timeTitle: string): Column<Pick<Listed, 'id' | 'atMs' | 'subject'>>[] {

@@ -99,7 +99,7 @@ async function deleteRun(
   waivesUndos: boolean,
 ): Promise<ChangeAnswer> {
   const key = keyOfText(text)
-  await runs.committed.apply({}, key)
+  await runs.committed.apply({}, [key])
   const waivedBy = waivesUndos ? member : undefined
   const preview = new Deletion(member.engine, { waivedBy, onWouldDelete: () => undefined })
   for (const deletion of [preview, new Deletion(member.engine, { waivedBy })]) {

@@ -78,6 +78,8 @@ ${withLoginPath(`${retireRoutinesSql}
 if stored_format = ${firstFormat} then
   execute $tables$${runTables}$tables$;
   ${copyGrantsSql}
+else
+  alter type @.run_write add attribute if_never_staged bool;
 end if;`)}`
 
 export const endRaisingSql: string = `

@@ -123,12 +123,15 @@ export class VirtualEngine implements Engine {
   }
 
   async transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.#write(transaction, ({ succeeded, revision, version, reads = [] }) => ({
-      succeeded,
-      revision,
-      ...(version !== undefined && { version }),
-      reads,
-    }))
+    return this.#write(
+      this.#store.staged?.checked(transaction) ?? transaction,
+      ({ succeeded, revision, version, reads = [] }) => ({
+        succeeded,
+        revision,
+        ...(version !== undefined && { version }),
+        reads,
+      }),
+    )
   }
 
   async put(key: string, value: Uint8Array, options: { readonly lease?: LeaseId } = {}): Promise<Revision> {

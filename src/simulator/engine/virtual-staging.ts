@@ -4,22 +4,26 @@
  * client's connection, so they meet the engine's faults.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { type Partitions, sqlPartitionPrefix, type StagedRow, type Staging } from '../../platform/staging.ts'
+import type { Transaction } from '../../platform/engine.ts'
+import {
+  type CommittedRow,
+  positionMax,
+  type Positions,
+  sqlPartitionPrefix,
+  type StagedRow,
+  type Staging,
+} from '../../platform/staging.ts'
 import type { Connection, RemoteEnd } from './engine-connection.ts'
 
 /** Smaller than the pages of PostgreSQL, so that a short run crosses many of them. */
 const rowsPerRead = 32
 const checkEveryMs = 2_000
 
-interface PositionedRow extends StagedRow {
-  readonly position: number
-}
-
 /** What a program passes as the option `transaction`. */
 export class VirtualTransaction {
   readonly id: string
   readonly #table: StagedTable
-  readonly #rows: PositionedRow[] = []
+  readonly #rows: CommittedRow[] = []
 
   constructor(table: StagedTable, id: string) {
     this.#table = table
@@ -45,7 +49,7 @@ export class VirtualTransaction {
 
 export class StagedTable {
   /** The committed rows, in the order of their positions. */
-  rows: readonly PositionedRow[] = []
+  rows: readonly CommittedRow[] = []
   /** While this is set, no member learns of rows by itself. A call that must see them still does. */
   isHeld = false
   readonly #open = new Set<string>()
@@ -58,11 +62,22 @@ export class StagedTable {
     return new VirtualTransaction(this, id)
   }
 
+  get isUsed(): boolean {
+    return this.#position > 0
+  }
+
+  /** Makes the transaction fail if its `ifNeverStaged` does not hold, which the run store cannot tell. */
+  checked(transaction: Transaction): Transaction {
+    const { conditions = [], runs = [] } = transaction
+    if (!this.isUsed || !runs.some(({ ifNeverStaged }) => ifNeverStaged)) return transaction
+    return { ...transaction, conditions: [...conditions, { kind: 'present', key: 'staged/never' }] }
+  }
+
   drawPosition(): number {
     return ++this.#position
   }
 
-  end(transaction: string, rows: readonly PositionedRow[]): void {
+  end(transaction: string, rows: readonly CommittedRow[]): void {
     this.#open.delete(transaction)
     this.rows = [...this.rows, ...rows].sort((left, right) => left.position - right.position)
   }
@@ -74,6 +89,8 @@ export class StagedTable {
 
 export class VirtualStaging implements Staging {
   readonly table: StagedTable
+  readonly rowsPerRead: number = rowsPerRead
+  isInUse: boolean | undefined
   readonly #server: RemoteEnd
   readonly #connection: Connection
 
@@ -83,9 +100,16 @@ export class VirtualStaging implements Staging {
     this.#connection = connection
   }
 
+  async checkUse(): Promise<boolean> {
+    if (this.isInUse === true) return true
+    const isUsed = await this.#ask(false, () => this.table.isUsed)
+    return (this.isInUse ||= isUsed)
+  }
+
   async addIn(transaction: unknown, row: StagedRow): Promise<string> {
     const open = this.#checkedTransaction(transaction)
     await this.#ask(true, () => open.add(row))
+    this.isInUse = true
     return open.id
   }
 
@@ -106,21 +130,17 @@ export class VirtualStaging implements Staging {
     return this.#ask(false, () => transactions.filter((id) => !this.table.isHeld && this.table.hasEnded(id)))
   }
 
-  read({ only, except }: Partitions): Promise<readonly StagedRow[]> {
-    return this.#ask(false, () => {
-      const rows = this.table.rows.filter(({ partition }) => !except.includes(partition))
-      const asked = rows.filter(({ partition }) => only?.includes(partition) ?? true).slice(0, rowsPerRead)
-      const upToAsked = rows.filter(({ position }) => position <= (asked.at(-1)?.position ?? 0))
-      return upToAsked.some(isFromSql) ? upToAsked.slice(0, rowsPerRead) : asked
-    })
+  read(among: readonly Positions[] = [[0, positionMax]]): Promise<readonly CommittedRow[]> {
+    const isAsked = ({ position }: CommittedRow): boolean =>
+      among.some(([first, last]) => position >= first && position <= last)
+    return this.#ask(false, () => this.table.rows.values().filter(isAsked).take(rowsPerRead).toArray())
   }
 
-  partitions(...prefixes: readonly string[]): Promise<readonly string[]> {
-    return this.#ask(false, () =>
-      [...new Set(this.table.rows.map(({ partition }) => partition))].filter((partition) =>
-        prefixes.some((prefix) => partition.startsWith(prefix)),
-      ),
-    )
+  extent(upTo: number): Promise<{ readonly count: number; readonly last: number }> {
+    return this.#ask(false, () => {
+      const rows = this.table.rows.filter(({ position }) => position <= upTo)
+      return { count: rows.length, last: rows.at(-1)?.position ?? 0 }
+    })
   }
 
   lastPosition(): Promise<number> {

@@ -8,7 +8,7 @@ import { indexedName } from './run-parameters.ts'
 import { isInLine } from '../../../platform/claims/lines.ts'
 import { packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
 
-const fieldCounts = { round: 5, changes: 11, write: 8, partVersion: 2, input: 3, part: 5 }
+const fieldCounts = { round: 5, changes: 11, write: 9, partVersion: 2, input: 3, part: 5 }
 /** The server has one table of locks for all its users, with 64 for each connection by default. */
 const lockedRunsMax = 48
 
@@ -173,6 +173,7 @@ function packWrite(packer: Packer, { transaction, write }: NumberedWrite): void 
   packer.flag(put === undefined && parts?.some(({ value }) => value !== undefined))
   packer.flag(put?.input !== undefined && ifVersion !== 0)
   packer.flag(write.removes)
+  packer.flag(write.ifNeverStaged)
 }
 
 function packPartVersion(packer: Packer, { name, version }: NonNullable<RunWrite['ifParts']>[number]): void {

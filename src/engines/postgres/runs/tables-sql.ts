@@ -283,7 +283,8 @@ create type @.run_write as (
   if_parts @.part_version[],
   needs_run bool,
   replaces_input bool,
-  removes bool
+  removes bool,
+  if_never_staged bool
 );
 -- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is
 -- written.

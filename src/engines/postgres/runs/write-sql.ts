@@ -35,6 +35,7 @@ const checkedIdsSql = `array(
     when given.if_version <> coalesce(stored.version, 0)
       or given.needs_run and stored.id is null
       or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
       or given.if_parts is not null and ${hasChangedSql('given.if_parts[1]', 'stored.id')}
       or cardinality(given.if_parts) > 1 and @.have_parts_changed(stored.id, given.if_parts)
       then 0

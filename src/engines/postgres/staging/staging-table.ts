@@ -9,16 +9,22 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import { qualified } from '../../../platform/catalog-sql.ts'
 import { type Query, queryOf, sqlStateOf, transactOf } from '../../../platform/sql-libraries.ts'
-import { type Partitions, sqlPartitionPrefix, type StagedRow, type Staging } from '../../../platform/staging.ts'
+import {
+  bytesPerRead,
+  type CommittedRow,
+  positionMax,
+  type Positions,
+  type StagedRow,
+  type Staging,
+} from '../../../platform/staging.ts'
 import { systemFormat } from '../../system-format.ts'
 import type { Database } from '../connection/database.ts'
 import { asOwner, callerSql } from '../system/commit-order-sql.ts'
+import { ReadBatches } from '../system/read-batches.ts'
 import { hasStandbySql } from '../system/settings-sql.ts'
 import { StagedFloor } from './staged-floor.ts'
 
 const rowsPerRead = 256
-/** A read ends with the row that reaches this size. */
-const bytesPerRead = 8 * 1_048_576
 /**
  * Programs retry their transaction after a serialisation failure or a deadlock, so these errors are thrown unchanged.
  */
@@ -76,29 +82,26 @@ const probeSql =
    from pg_namespace space join pg_proc on pronamespace = space.oid where nspname = $1::text and proname = 'stage') as allowed`)
 const stageArguments = qualified('$1::text, $2::text, $3::text, $4::text, $5::text')
 
-/** Partitions are ASCII, so this is a range of their index. */
-const isBelowSql = (prefix: string): string => `lane >= ${prefix} and lane < ${prefix} || chr(127)`
-const askedSql = `select position from @.staged where position > $1 and lane <> all($2::text[]) and lane = any($3::text[])
-  order by position limit ${rowsPerRead}`
-/** Rows from SQL may belong to any partition. */
-const askedRowsSql = `
-  with asked as (${askedSql}),
-  from_sql as (
-    select from @.staged where ${isBelowSql(`'${escaped(sqlPartitionPrefix)}'`)} and lane <> all($2::text[])
-      and position > $1 and position <= (select max(position) from asked) limit 1)
-  (select * from @.staged where position = any(array(select position from asked)) and not exists (select from from_sql))
-  union all
-  (select * from @.staged where position > $1 and position <= (select max(position) from asked) and lane <> all($2::text[])
-    and exists (select from from_sql) order by position limit ${rowsPerRead})`
-const allRowsSql = `select * from @.staged where position > $1 and lane <> all($2::text[]) order by position limit ${rowsPerRead}`
+/** Each range costs one look into the index. */
+const firstRowsSql = `
+  select found.* from unnest($1::text[], $2::text[]) with ordinality among(first, last, nth),
+    lateral (select * from @.staged where position between first::bigint and last::bigint
+      order by position limit ${rowsPerRead}) found
+  order by nth, position limit ${rowsPerRead}`
 
 export class StagingTable implements Staging {
   readonly floor: StagedFloor
+  readonly rowsPerRead: number = rowsPerRead
+  isInUse: boolean | undefined
   readonly #systemId: string
   readonly #database: Database
   readonly #listeners: (() => void)[] = []
   /** The database's name on the server. A pooler may know it by another name. */
   #name: string | undefined
+  readonly #useChecks = new ReadBatches<never, boolean>(async () => {
+    const [row] = await this.#read<{ isUsed: boolean }>('select is_called as "isUsed" from @.staged_position_seq')
+    return (this.isInUse ||= row?.isUsed === true)
+  })
 
   constructor(engine: BackgroundOwner, systemId: string, database: Database) {
     this.#systemId = systemId
@@ -130,13 +133,20 @@ export class StagingTable implements Staging {
       escaped(partition),
       bufferOf(value).toString('base64'),
     ])
-    if (outcome === 'staged') return own
+    if (outcome === 'staged') {
+      this.isInUse = true
+      return own
+    }
     if (outcome === 'reader')
       throw refusal(
         `has the role "${role}", which may only read the schema "${schema}"`,
         `If it may start work, run: grant insert on "${schema}".staged to "${role}";`,
       )
     throw outcome === 'outside' ? notOpen() : elsewhere()
+  }
+
+  async checkUse(): Promise<boolean> {
+    return this.isInUse === true || (await this.#useChecks.open().promise)
   }
 
   async hasSqlStartIn(transaction: unknown): Promise<boolean> {
@@ -166,25 +176,29 @@ export class StagingTable implements Staging {
    * A row is visible although the standby lacks it if its commit's wait was cancelled. It could then take effect after a failover
    * that has lost the program's transaction. So a read that finds rows waits for the standby; the subquery runs only then, and once.
    */
-  async read({ only, except }: Partitions): Promise<readonly StagedRow[]> {
-    const partitionLists = only === undefined ? [except] : [except, only]
-    const rows = await this.#read<{ id: string; partition: string; value: Buffer }>(
-      `select id, lane as partition, value, (select @.durably()) from (
-         select *, sum(length(value)) over (order by position) - length(value) as before from (
-           ${only === undefined ? allRowsSql : askedRowsSql}) first) counted
+  async read(among: readonly Positions[] = [[0, positionMax]]): Promise<readonly CommittedRow[]> {
+    const floor = this.floor.position
+    const ranges = among.filter(([, last]) => last > floor)
+    const rows = await this.#read<{ id: string; partition: string; value: Buffer; place: string }>(
+      `select id, lane as partition, value, position::text as place, (select @.durably()) from (
+         select *, sum(length(value)) over (order by position) - length(value) as before from (${firstRowsSql}) first) counted
        where before < ${bytesPerRead} order by position`,
-      [this.floor.position, ...partitionLists.map((partitions) => partitions.map(escaped))],
+      [ranges.map(([first]) => String(Math.max(first, floor + 1))), ranges.map(([, last]) => String(last))],
     )
-    return rows.map(({ id, partition, value }) => ({ id, partition: decodeURI(partition), value: plainView(value) }))
+    return rows.map(({ id, partition, value, place }) => ({
+      id,
+      partition: decodeURI(partition),
+      value: plainView(value),
+      position: Number(place),
+    }))
   }
 
-  async partitions(...prefixes: readonly string[]): Promise<readonly string[]> {
-    const ranges = prefixes.map((_, at) => isBelowSql(`$${at + 2}::text`))
-    const rows = await this.#read<{ partition: string }>(
-      `select distinct lane as partition from @.staged where position > $1 and (${ranges.join(' or ')})`,
-      [this.floor.position, ...prefixes.map(escaped)],
+  async extent(upTo: number): Promise<{ readonly count: number; readonly last: number }> {
+    const [row] = await this.#read<{ count: number; last: string | null }>(
+      'select count(*)::int as count, max(position)::text as last from @.staged where position > $1 and position <= $2',
+      [this.floor.position, upTo],
     )
-    return rows.map(({ partition }) => decodeURI(partition))
+    return { count: row?.count ?? 0, last: Number(row?.last ?? 0) }
   }
 
   async lastPosition(): Promise<number> {

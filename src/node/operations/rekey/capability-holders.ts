@@ -24,6 +24,7 @@ import { Scanner } from '../../../store/scanner.ts'
 import type { ContentReader } from '../../hosts/moving/stored-contents.ts'
 import type { ChangingIdentities } from './identities.ts'
 import { findPrograms, type Programs } from './program-capabilities.ts'
+import { stagedPages } from '../../../store/staged-rows.ts'
 
 /** A stopped run still takes messages. */
 const endedStates: readonly RunState[] = ['done', 'failed', 'cancelled']
@@ -68,8 +69,8 @@ export async function findHolders(
   for await (const { key, value } of scanner.keysWith(capabilityNeedles, own))
     if (key !== rootKey && !own.some((prefix) => key.startsWith(prefix)) && holds(undefined, value, toUtf8(key)))
       await addRow(key)
-  for (const { partition, value } of (await engine.staging?.read({ except: [] })) ?? [])
-    if (holds(undefined, value)) rows.add(`staged/${partition}`)
+  for await (const staged of stagedPages(engine.staging))
+    for (const { partition, value } of staged) if (holds(undefined, value)) rows.add(`staged/${partition}`)
 
   const withTokens = new Set<string>()
   for await (const part of scanner.runParts()) {

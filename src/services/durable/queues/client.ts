@@ -445,11 +445,12 @@ class QueueClient implements Queue {
     checkFlag('all', all)
     const queue = await this.#open(steer, wait)
     const { committed } = this.#parts().runs
-    const held = (await committed.apply(wait)).filter((start) => mayJoinQueue(start, queue.id))
+    const held = await committed.apply(wait, (start) => mayJoinQueue(start, queue.id))
     yield* this.#cancelJobs(queue, all, wait, () => true)
     if (held.length === 0) return
     await committed.untilApplied(held, wait)
-    yield* this.#cancelJobs(queue, all, wait, (key) => held.some(({ claim }) => claim.key === key))
+    const keys = new Set(held.map(({ key }) => key))
+    yield* this.#cancelJobs(queue, all, wait, (key) => keys.has(key))
   }
 
   async *#cancelJobs(
@@ -482,8 +483,13 @@ class QueueClient implements Queue {
       let count = 0
       for await (const page of inPages(typeof held === 'string' ? [held] : held, keysPerPage)) {
         const parts = this.#parts()
-        await parts.runs.committed.apply(options)
-        count += await new Removal(parts, id, ask).remove([...new Set(page.map((key) => parts.runs.get(key).key))])
+        const named = [...new Set(page.map((key) => parts.runs.get(key).key))]
+        const held = await parts.runs.committed.apply(options, named)
+        count += await new Removal(parts, id, ask).remove(named)
+        const heldHere = held.filter((start) => mayJoinQueue(start, id))
+        if (heldHere.length === 0) continue
+        await parts.runs.committed.untilApplied(heldHere, options)
+        count += await new Removal(parts, id, ask).remove([...new Set(heldHere.map(({ key }) => key))])
       }
       return count
     })
@@ -496,7 +502,7 @@ class QueueClient implements Queue {
     checkDuration('olderThanMs', olderThanMs)
     const { id, ask } = await this.#open(steer, options)
     const parts = this.#parts()
-    await parts.runs.committed.apply(options)
+    await parts.runs.committed.apply(options, (start) => mayJoinQueue(start, id))
     // Without `olderThanMs`, every job qualifies, even if this clock is behind the workers' clocks.
     const untilMs = olderThanMs === 0 ? Infinity : parts.member.clock.wallMs() - olderThanMs
     return await new Removal(parts, id, ask).clean(state, untilMs)

@@ -33,6 +33,8 @@ export interface LocalWork extends Executable {
   awaitsReview(path: string, reviewer: Reviewer, among: readonly string[] | undefined): Promise<boolean>
   /** Undefined if the work has no such function. */
   defaultsOf(functionName: string): RunDeclaration | undefined
+  /** @throws CardumenError `input-refused` if the function's schemas refuse the encoded arguments. */
+  checkInput(functionName: string, input: Uint8Array): Promise<void>
   /** Returns a copy whose hooks run in the context of its execution. Unset if no wrapper gives one. */
   readonly forOneExecution?: (() => LocalWork) | undefined
   /** These hooks never throw. */

@@ -32,17 +32,14 @@ import { CancelRequests } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
 import { onlyTagOf } from '../read/strict-filter.ts'
 import type { Starts } from '../create/run-creation.ts'
+import { findRun } from '../read/stored-keys.ts'
 
 const runsAtOnce = 64
 const runsPerPage = 128
 /** A run is committed some time after the time that it has, and clocks differ. */
 const overlapMs = 5_000
 
-type Parts = ConstructorParameters<typeof CancelRequests>[0] & {
-  readonly starts: Starts
-  /** Reads a run as its handle does. @throws CardumenError `run-unknown`. */
-  find(key: string): Promise<StoredRun>
-}
+type Parts = ConstructorParameters<typeof CancelRequests>[0] & { readonly starts: Starts }
 
 interface Target extends Pick<RunRow, 'parent'> {
   readonly key: string
@@ -95,7 +92,7 @@ class Cancellation {
   async selectKeys(texts: readonly string[]): Promise<Target[]> {
     const selectKey = async (key: string): Promise<Target[]> => {
       try {
-        return this.#select(await this.#parts.find(key))
+        return this.#select(await findRun(this.#parts.member.engine, key))
       } catch (error) {
         this.#skip(key, error)
         this.#descendants?.selectRemoved(key)

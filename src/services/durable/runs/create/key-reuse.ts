@@ -55,6 +55,8 @@ export interface Claim {
   readonly onConflict?: StartOptions['onConflict'] | 'as-declared'
   /** Default: now. */
   readonly startedAtMs?: number
+  /** Orders the jobs of one millisecond. Set when a staged start is applied; the default counts the jobs of this process. */
+  readonly order?: number
   /** Set by `vacate`, so that later attempts of the start know that an earlier run had the key. */
   isKeyUsed?: true
 }

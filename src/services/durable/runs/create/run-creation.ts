@@ -312,11 +312,12 @@ export class Starts {
    */
   async changeFor(given: RunTemplate, claim: Claim, defersDefaults = false): Promise<RunChange> {
     const { member, contents } = this.#parts
-    const { key, startId, startedAtMs, isKeyDrawn = false } = claim
+    const { key, startId, startedAtMs, order, isKeyDrawn = false } = claim
     const { template, check } = defersDefaults
       ? { template: given, check: noChange }
       : await this.declared(given, false, isKeyDrawn ? 'provisional' : 'own')
-    const spec = this.specOf(template, await contents.store(template.input, rowNameOf(key)), startedAtMs, startId)
+    const input = await contents.store(template.input, rowNameOf(key))
+    const spec = this.specOf(template, input, startedAtMs, startId, order)
     const decision = await this.decide(isKeyDrawn ? undefined : await readRun(member.engine, key), spec, claim)
     if (decision.kind === 'existing') return noChange
     if (decision.kind === 'end-first') throw cancellingRun(key)
@@ -402,6 +403,7 @@ export class Starts {
     input: StoredValue,
     startedAtMs: number = this.#parts.member.clock.wallMs(),
     startId?: string,
+    order?: number,
   ): RunSpec {
     const { module, functionName, deadlineMs, retentionMs, job, retries, tags } = template
     const delayMs = delayMsOf(template, startedAtMs)
@@ -412,7 +414,7 @@ export class Starts {
       startedAtMs,
       retentionMs,
       startId,
-      job: this.placementOf(job),
+      job: this.placementOf(job, order),
       delayMs,
       retries,
       tags,
@@ -429,8 +431,8 @@ export class Starts {
     return spec
   }
 
-  placementOf(job: JobSettings['job']): RunSpec['job'] {
-    return job && { queue: job.queue, group: job.group, priority: job.priority, order: this.#jobsAdded++ }
+  placementOf(job: JobSettings['job'], order?: number): RunSpec['job'] {
+    return job && { queue: job.queue, group: job.group, priority: job.priority, order: order ?? this.#jobsAdded++ }
   }
 
   /** Gives a run that starts outside any span, such as a scheduled run, one trace for all its executions. */

@@ -4,6 +4,7 @@ import { encode } from '../../../../base/codec/codec.ts'
 import type { Signal } from '../../../../base/signal.ts'
 import { type RunDeclaration, resolveStored } from '../../../../platform/run-defaults.ts'
 import { retentionFor, retentionTimesOf } from '../../../../platform/run-retention.ts'
+import type { LocalWork } from '../code/code.ts'
 import { withInstance } from '../create/key-reuse.ts'
 import { isDrawnKey } from '../create/planner.ts'
 import { updateOf } from '../state/run-transactions.ts'
@@ -26,13 +27,22 @@ interface Resolution {
  * Call this before the run's first execution. If the run gets a queue, it is given up to wait for its turn there. It fails
  * if a start that knew the defaults would have been refused.
  */
-export async function applyDefaults(record: RunRecord, defaults: RunDeclaration): Promise<unknown> {
+export async function applyDefaults(record: RunRecord, work: LocalWork, defaults: RunDeclaration): Promise<unknown> {
   try {
     return await resolveLate(record, defaults)
   } catch (error) {
     if (!isCardumenError(error, 'option-invalid') && !isCardumenError(error, 'run-exists')) throw error
-    return await record.settle({ kind: 'failed', entries: [], value: encode(error) })
+    const refusal = error.code === 'option-invalid' ? await refusalOfInput(record, work) : undefined
+    return await record.settle({ kind: 'failed', entries: [], value: encode(refusal ?? error) })
   }
+}
+
+/** A start that knows the function asks its schemas before it looks for values in the arguments. So their error comes first. */
+async function refusalOfInput({ row, context }: RunRecord, work: LocalWork): Promise<unknown> {
+  const input = await context.retry(() => context.contents.load(row.input))
+  return await work
+    .checkInput(row.functionName, input)
+    .catch((error: unknown) => (isCardumenError(error, 'input-refused') ? error : undefined))
 }
 
 async function resolveLate(record: RunRecord, defaults: RunDeclaration): Promise<unknown> {

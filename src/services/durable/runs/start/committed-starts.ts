@@ -1,19 +1,40 @@
 /**
- * Lets a cancellation or another control see the starts that programs have committed before it, and that are still staged.
+ * Lets a call follow the starts and messages that programs have committed before it, and that are still staged.
  *
- * A start is *blocked* while it cannot take effect, as when an earlier run with its key cleans up. A cancellation first acts on
- * all other runs, which may be what frees that key, and then waits for the blocked starts that may match its filter.
+ * A start is *held up* while it cannot take effect, as when an earlier run with its key cleans up, or while it must follow
+ * such a start. A cancellation first acts on all other runs, which may be what frees that key, and then waits for the held
+ * starts that it means.
  */
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
-import { sqlPartitionPrefix } from '../../../../platform/staging.ts'
-import type { Participant } from '../../../../store/participant.ts'
+import type { Transaction } from '../../../../platform/engine.ts'
+import type { Concern } from '../../../../store/absorber.ts'
 import { request, type RequestOptions, type WriteGuard } from '../../../../store/engine-request.ts'
+import type { HeldWrite } from '../../../../store/held-rows.ts'
+import type { Participant } from '../../../../store/participant.ts'
 import type { StagedWrites } from '../../../../store/staged-writes.ts'
 import type { RunFilter } from '../../run-types.ts'
-import { runPartitionOf, runPartitionPrefix } from '../state/rows.ts'
-import type { StagedStart } from './staged-runs.ts'
+import { runPartitionOf } from '../state/rows.ts'
 
 const pollMs = 100
+
+/** What a control knows of a start that is held up. */
+export interface HeldStart {
+  readonly key: string
+  /** Tells the starts of one key apart. */
+  readonly startId: string | undefined
+  readonly functionName: string
+  readonly tags: readonly string[] | undefined
+  readonly queue: string | undefined
+  /** The function's defaults are not known yet. They may bring any tag or queue. */
+  readonly lacksDefaults: boolean
+}
+
+/** The keys of runs, or a test. */
+type Meant = readonly string[] | ((start: HeldStart) => boolean)
+
+/** The first row of the system has been staged since the call began. */
+class StagedMeanwhile extends Error {}
 
 export class CommittedStarts {
   readonly #member: Participant
@@ -24,47 +45,103 @@ export class CommittedStarts {
     this.#staged = staged
   }
 
-  /** Applies the staged writes of the run with this key, or of all runs. Resolves to the starts that are blocked. */
-  async apply({ signal, timeoutMs }: RequestOptions = {}, key?: string): Promise<readonly StagedStart[]> {
-    const { staging } = this.#member.engine
-    if (staging === undefined) return []
-    // A start from SQL has a partition of its own, since its key is not known before it is read.
-    const prefixes = key === undefined ? [runPartitionPrefix] : [runPartitionOf(key), sqlPartitionPrefix]
-    return await request(this.#member, { subject: 'apply committed starts', signal, timeoutMs }, async (guard) =>
-      this.#catchUp(await staging.partitions(...prefixes), guard),
-    )
+  /** Applies the staged writes. Resolves to the starts that are meant and held up. */
+  async apply({ signal, timeoutMs }: RequestOptions = {}, meant: Meant = () => true): Promise<readonly HeldStart[]> {
+    if (this.#member.engine.staging === undefined) return []
+    const asked = { subject: 'apply committed starts', signal, timeoutMs }
+    return startsAmong(await request(this.#member, asked, () => this.#catchUp(concernOf(meant))))
   }
 
   /** Resolves when these starts have taken effect, or were refused. */
-  async untilApplied(starts: readonly StagedStart[], { signal, timeoutMs }: RequestOptions): Promise<void> {
+  async untilApplied(starts: readonly HeldStart[], { signal, timeoutMs }: RequestOptions): Promise<void> {
     const asked = { subject: 'wait for committed starts', signal, timeoutMs, executedIfGivenUp: 'unknown' } as const
-    const ids = new Set(starts.map(({ claim }) => claim.startId ?? claim.key))
-    const partitions = [...new Set(starts.map(({ claim }) => runPartitionOf(claim.key)))]
+    const ids = new Set(starts.map(({ key, startId }) => startId ?? key))
+    const concern = concernOf(starts.map(({ key }) => key))
     await request(this.#member, asked, async (guard) => {
       for (;;) {
-        const fromSql = (await this.#member.engine.staging?.partitions(sqlPartitionPrefix)) ?? []
-        const left = await this.#catchUp([...partitions, ...fromSql], guard)
-        const blocked = left.find(({ claim }) => ids.has(claim.startId ?? claim.key))
-        if (blocked === undefined) return
-        guard.obstacle = `All other runs are cancelled, but the start of ${JSON.stringify(blocked.claim.key)} has yet to take effect. An earlier run with that key may be cleaning up: repeat the call later.`
+        const held = startsAmong(await this.#catchUp(concern)).find(({ key, startId }) => ids.has(startId ?? key))
+        if (held === undefined) return
+        guard.obstacle = `All other runs are cancelled, but the start of ${JSON.stringify(held.key)} has yet to take effect. ${cleanupText}: repeat the call later.`
         await sleep(this.#member.clock, pollMs, guard.signal)
       }
     })
   }
 
-  async #catchUp(partitions: readonly string[], guard: WriteGuard): Promise<StagedStart[]> {
-    if (partitions.length === 0) return []
-    const left = await (await this.#staged()).catchUpAll(partitions, guard.signal)
-    return left.filter((write): write is StagedStart => write.kind === 'start')
+  /** Applies the staged writes of the partitions. Resolves to one of them in which a write is held up, if there is any. */
+  async heldPartition(partitions: readonly string[]): Promise<string | undefined> {
+    const held = await this.#catchUp({ partitions })
+    return partitions.find((partition) => held.some((write) => write.partitions.includes(partition)))
+  }
+
+  /** @param mayPass - asked while a write is held up. True ends the wait. */
+  async untilClear(partitions: readonly string[], guard: WriteGuard, mayPass?: () => Promise<boolean>): Promise<void> {
+    for (;;) {
+      const [held] = await this.#catchUp({ partitions })
+      if (held === undefined || (await mayPass?.()) === true) break
+      guard.obstacle = `The call follows a staged write that has yet to take effect. ${cleanupText}; "cardumen work staged --waiting" lists such writes.`
+      await sleep(this.#member.clock, pollMs, guard.signal)
+    }
+    guard.obstacle = undefined
+  }
+
+  /**
+   * Calls `write` after `catchUp`. While the system has never staged a row, it leaves that out, and lets the commits of the
+   * guard check that this is still so.
+   */
+  async follow<Answer>(guard: WriteGuard, catchUp: () => Promise<void>, write: () => Promise<Answer>): Promise<Answer> {
+    const { engine } = this.#member
+    const { staging } = engine
+    if (staging === undefined) return await write()
+    if (!(staging.isInUse ?? (await staging.checkUse()))) {
+      guard.writer = {
+        async transact(transaction) {
+          const result = await engine.transact(ifNeverStaged(transaction))
+          if (!result.succeeded && (await staging.checkUse())) throw new StagedMeanwhile()
+          return result
+        },
+      }
+      try {
+        return await write()
+      } catch (error) {
+        const isOutdated = isCardumenError(error, 'run-exists')
+          ? await staging.checkUse()
+          : error instanceof StagedMeanwhile
+        if (!isOutdated) throw error
+      } finally {
+        guard.writer = engine
+      }
+    }
+    await catchUp()
+    return await write()
+  }
+
+  async #catchUp(concern: Concern): Promise<readonly HeldWrite[]> {
+    if ((await this.#member.engine.staging?.checkUse()) !== true) return []
+    return await (await this.#staged()).catchUp(concern)
   }
 }
 
-/** `given` lists a start's own options while the function's defaults are not applied yet. Those may bring any tag or queue. */
-export function mayMatch({ claim, template }: StagedStart, { prefix = '', functionName, tag }: RunFilter): boolean {
-  if (!claim.key.startsWith(prefix) || (functionName ?? template.functionName) !== template.functionName) return false
-  return tag === undefined || template.given !== undefined || template.tags?.includes(tag) === true
+const cleanupText = 'An earlier run with its key, or with that of a start before it, may be cleaning up'
+
+export function ifNeverStaged(transaction: Transaction): Transaction {
+  return { ...transaction, runs: transaction.runs?.map((write) => ({ ...write, ifNeverStaged: true })) }
 }
 
-export function mayJoinQueue({ template: { job, given } }: StagedStart, id: string): boolean {
-  return job === undefined ? given !== undefined : job.queue === id
+function concernOf(meant: Meant): Concern {
+  if (typeof meant !== 'function') return { partitions: meant.map(runPartitionOf) }
+  return { matches: (facts) => facts !== undefined && meant(facts as HeldStart) }
+}
+
+/** Only starts have facts. */
+function startsAmong(writes: readonly HeldWrite[]): HeldStart[] {
+  return writes.flatMap(({ facts }) => (facts === undefined ? [] : [facts as HeldStart]))
+}
+
+export function mayMatch(start: HeldStart, { prefix = '', functionName, tag }: RunFilter): boolean {
+  if (!start.key.startsWith(prefix) || (functionName ?? start.functionName) !== start.functionName) return false
+  return tag === undefined || start.lacksDefaults || start.tags?.includes(tag) === true
+}
+
+export function mayJoinQueue({ queue, lacksDefaults }: HeldStart, id: string): boolean {
+  return queue === undefined ? lacksDefaults : queue === id
 }

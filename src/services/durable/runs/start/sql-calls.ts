@@ -3,17 +3,20 @@
  * work (`staged-runs.ts`). The functions in `src/engines/postgres/staging/starts-sql.ts` have checked the form of each call, and
  * that parsing its JSON changes no number.
  */
+import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { fromUtf8Lenient } from '../../../../base/text.ts'
+import { attempt } from '../../../../base/thrown.ts'
 import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
+import { resolveStored } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { sqlCallsFeature } from '../../../../platform/staging.ts'
 import { workModuleOf } from '../../../../platform/work-targets.ts'
-import type { Translator } from '../../../../store/absorber.ts'
 import type { Participant } from '../../../../store/participant.ts'
+import type { Translator } from '../../../../store/staged-appliers.ts'
 import type { StagedWrite } from '../../../../store/staged-rows.ts'
 import type { RemoteTarget } from '../../../compute/client.ts'
 import type { StartOptions } from '../../run-types.ts'
-import { type Starts, templateFor } from '../create/run-creation.ts'
+import { type RunTemplate, type Starts, templateFor } from '../create/run-creation.ts'
 import { runPartitionOf } from '../state/rows.ts'
 import { firstMessageOf, messageOf } from './given-messages.ts'
 import { stagedMessageOf, stagedStartOf } from './staged-runs.ts'
@@ -82,11 +85,15 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
       )
       await wait
       const template = templateFor(plan, { module, queueId: given.queue ? await queueIdOf(given.queue) : '' })
-      const keyed = await starts.withFixedKey(plan, template)
-      return [
-        runPartitionOf(keyed.key),
-        stagedStartOf(keyed, await starts.withFixedPlace(template), call.atMs, message),
-      ]
+      try {
+        const keyed = await starts.withFixedKey(plan, template)
+        const placed = await starts.withFixedPlace(template)
+        return [runPartitionOf(keyed.key), stagedStartOf(keyed, placed, call.atMs, message)]
+      } catch (error) {
+        if (!isCardumenError(error, 'option-invalid') || !(await hasBadArguments(starts, template, plan.isKeyDrawn)))
+          throw error
+        return [runPartitionOf(plan.key), stagedStartOf(plan, template, call.atMs, message)]
+      }
     },
     async 'send-json'(write, id) {
       const { key, name, value } = callIn(write) as SendCall
@@ -96,6 +103,23 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
       return [runPartitionOf(run), stagedMessageOf(run, message)]
     },
   }
+}
+
+/**
+ * Whether the options fit the declaration, but the arguments lack a value for `fromArguments`. Such a start becomes a run that
+ * fails at its first claim, so that its failure handler learns of it as of any other bad input.
+ */
+async function hasBadArguments(starts: Starts, template: RunTemplate, takesKey: boolean): Promise<boolean> {
+  const defaults = (await starts.declarations.of(template.module)).functions.get(template.functionName)
+  if (
+    defaults === undefined ||
+    (await starts.declared(template, false, takesKey ? 'open' : 'own')).refusal === undefined
+  )
+    return false
+  const withoutPatterns = { ...defaults, fromArguments: undefined }
+  return (
+    attempt(() => resolveStored(template, withoutPatterns, { input: template.input, takesKey: false })) !== undefined
+  )
 }
 
 /** Stands in for a generated key, and has the same form (`isDrawnKey`). */

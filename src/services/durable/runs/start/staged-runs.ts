@@ -6,8 +6,8 @@
  */
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
 import { unmarked } from '../../../../base/codec/buffer-marks.ts'
-import type { Applier } from '../../../../store/absorber.ts'
 import { type Request, request, WriteGuard } from '../../../../store/engine-request.ts'
+import type { Applier, Placement } from '../../../../store/staged-appliers.ts'
 import type { StagedWrite } from '../../../../store/staged-rows.ts'
 import type { Staged, StagedWrites } from '../../../../store/staged-writes.ts'
 import { checkValueSize } from '../../../contents/interface.ts'
@@ -19,11 +19,19 @@ import { endedRun, heldUntilMsOf, mayBeHeld, type MessageParts, storeMessage, wa
 import type { Message } from '../wait/spare-messages.ts'
 import { recallRuns } from '../state/fresh-claims.ts'
 import { existingRun, hasEnded, readRun, runPartitionOf, type StoredRun } from '../state/rows.ts'
+import type { HeldStart } from './committed-starts.ts'
+import { partitionsOfJob, queuePartitionOf, withDefaultsIfAny } from './run-partitions.ts'
 import { startWithMessage } from './start-with-message.ts'
 import type { PlannedStart } from '../create/planner.ts'
 import type { RunTemplate, Starts } from '../create/run-creation.ts'
 
 type Parts = MessageParts & { readonly starts: Starts }
+
+/**
+ * The staged jobs of one millisecond are ordered by their rows, whichever process applies them. They follow the direct
+ * starts of that millisecond, since a direct start that comes after a staged one has first had to apply it.
+ */
+const stagedOrderMin = 2 ** 48
 
 export interface StagedStart extends StagedWrite {
   readonly kind: 'start'
@@ -32,7 +40,7 @@ export interface StagedStart extends StagedWrite {
   readonly message: Message | undefined
 }
 
-interface StagedMessage extends StagedWrite, Message {
+export interface StagedMessage extends StagedWrite, Message {
   /** Only older rows have the kind `send-after-sql`, which means the same. */
   readonly kind: 'send' | 'send-after-sql'
   readonly run: string
@@ -111,7 +119,9 @@ export async function stageMessage(
   const writeTo = async (run: string): Promise<readonly [string, StagedMessage]> => {
     const partition = runPartitionOf(run)
     if (!staged.isPending(partition) && !(await isOpen(await readRun(engine, run)))) {
-      await staged.catchUpWithSql(partition)
+      // A start that is held up will still create the run.
+      if ((await staged.catchUp({ partitions: [partition] })).length > 0)
+        return [partition, stagedMessageOf(run, message)]
       await checkOpen(run).catch(async (error: unknown) => {
         const isMissing = isCardumenError(error, 'run-unknown') || isCardumenError(error, 'run-ended')
         // A trigger may have started the run in this very transaction.
@@ -136,7 +146,9 @@ export function runAppliers(parts: Parts): RunAppliers {
   }
   return {
     start: {
-      async apply([{ claim, template: rest, bytes: input, message }], writer) {
+      place: placerOf(parts),
+      async apply([{ claim: staged, template: rest, bytes: input, message }], writer, position) {
+        const claim = { ...staged, order: stagedOrderMin + position }
         const template = { ...rest, input }
         if (message !== undefined)
           return await startWithMessage(parts, claim, template, message, new WriteGuard(writer))
@@ -149,6 +161,25 @@ export function runAppliers(parts: Parts): RunAppliers {
     },
     send,
     'send-after-sql': send,
+  }
+}
+
+function placerOf({ member, starts }: Parts): (start: StagedStart) => Promise<Placement> {
+  /** The starts of a page share their question for each queue. */
+  const asking = new Map<string, Promise<boolean>>()
+  const isOrdered = async (queue: string): Promise<boolean> => {
+    const [settings] = await member.engine.runs.queues([queue]).finally(() => asking.delete(queue))
+    return settings?.limits.concurrency === 1
+  }
+  return async ({ claim: { key, startId }, template, bytes: input }) => {
+    const { functionName, tags, job, given } = await withDefaultsIfAny(starts, { ...template, input })
+    const facts: HeldStart = { key, startId, functionName, tags, queue: job?.queue, lacksDefaults: given !== undefined }
+    if (job === undefined) return { shared: [], facts }
+    const followsQueue = await asking.getOrInsertComputed(job.queue, isOrdered)
+    return {
+      shared: partitionsOfJob(job).filter((each) => followsQueue || each !== queuePartitionOf(job.queue)),
+      facts,
+    }
   }
 }
 

@@ -46,7 +46,7 @@ export async function startWithMessage(
       // A start that brings its own time was staged, and its caller has gone.
       const declared = await starts.declared(template, startedAtMs === undefined)
       const input = await contents.store(template.input, rowNameOf(key))
-      const spec = starts.specOf(declared.template, input, startedAtMs, startId)
+      const spec = starts.specOf(declared.template, input, startedAtMs, startId, claim.order)
       const unreadStarts = fingerprintOf([messageIdOf(0)])
       const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
       const delivery = await deliveryOfMessage(parts, { key, row, version: 0 }, message, 0)

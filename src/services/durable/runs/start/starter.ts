@@ -1,7 +1,8 @@
 /**
  * Stores the runs that a program starts, each in its own transaction. The engine may commit several together.
  *
- * The jobs of one queue are sent in the order of their starts, even if the program does not await each start.
+ * The jobs of one queue are sent in the order of their starts, even if the program does not await each start. A start
+ * follows the staged writes of its key, group and ordered queue.
  */
 import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import type { TransactionResult } from '../../../../platform/engine.ts'
@@ -14,14 +15,17 @@ import { whileWorker } from '../code/live-workers.ts'
 import { cancellingRun, retryWhileCancelling } from '../state/cancelling.ts'
 import { noChange, type RunChange, startOf, together } from '../state/run-transactions.ts'
 import { enforceDeadline } from '../end/deadlines.ts'
-import { readRun, type RunRow, type StoredRun } from '../state/rows.ts'
+import { readRun, runPartitionOf, type RunRow, type StoredRun } from '../state/rows.ts'
+import { type CommittedStarts, ifNeverStaged } from './committed-starts.ts'
 import { ResendOrder, type Turn } from './resend-order.ts'
+import { partitionsOfJob } from './run-partitions.ts'
 import { StartOrder, type Ticket } from './start-order.ts'
 import type { PlannedStart } from '../create/planner.ts'
 import {
   creationOf,
   type Declared,
   type Destination,
+  type Keyed,
   type RunTemplate,
   type Started,
   type StartParts,
@@ -29,7 +33,7 @@ import {
   templateFor,
 } from '../create/run-creation.ts'
 
-type Parts = StartParts & { readonly starts: Starts }
+type Parts = StartParts & { readonly starts: Starts; readonly committed: CommittedStarts }
 
 /** One attempt to store a start. */
 interface Attempt {
@@ -41,13 +45,24 @@ interface Attempt {
   readonly startedAtMs: number
   readonly guard: WriteGuard
   readonly ticket: Ticket
+  following: Following
+  /** A partition of the start in which a staged write is held up. */
+  heldIn: string | undefined
 }
+
+/**
+ * How a start keeps behind the staged writes. `needless`: it has neither a chosen key nor a queue, or the engine has no
+ * staging. `by-condition`: the system has never staged a row, and the commit checks that. `caught-up`: it has applied them.
+ */
+type Following = 'needless' | 'by-condition' | 'caught-up'
 
 export class Starter {
   readonly #parts: Parts
   readonly #order = new StartOrder()
   readonly #resends = new ResendOrder()
-  /** By key, the latest start that waits for the end of a cancelled run. */
+  /** The system's first staged row refuses the starts that are on their way, like a new declaration. */
+  readonly #stagingResends = new ResendOrder()
+  /** The latest start that waits: by key for the end of a cancelled run, and by partition for a staged write. */
   readonly #successors = new Map<string, Promise<unknown>>()
   /** The starts of one turn of the event loop share their check of module and queue. */
   #shared: { readonly plan: PlannedStart; readonly destination: Promise<Destination> } | undefined
@@ -83,12 +98,20 @@ export class Starter {
       template.given === undefined
         ? { plan: original, declared: { template, check: noChange } }
         : await this.#parts.starts.keyed(original, template)
+    const { engine } = this.#parts.member
+    const staging = plan.isKeyDrawn && declared.template.job === undefined ? undefined : engine.staging
+    let following: Following = 'needless'
+    if (staging !== undefined)
+      following = (staging.isInUse ?? (await staging.checkUse())) ? 'caught-up' : 'by-condition'
+    const heldIn =
+      following === 'caught-up'
+        ? await this.#parts.committed.heldPartition(partitionsOf({ plan, declared }))
+        : undefined
     if (ticket.earlier !== undefined) await ticket.earlier
     if (ticket.admitted !== undefined) await ticket.admitted
-    const { engine } = this.#parts.member
     // The wait for admission may have been long.
     if (engine.time?.isStale === true) await engine.measureTime?.()
-    const attempt = {
+    const attempt: Attempt = {
       original,
       plan,
       template,
@@ -96,18 +119,37 @@ export class Starter {
       startedAtMs: this.#parts.member.clock.wallMs(),
       guard,
       ticket,
+      following,
+      heldIn,
     }
-    const turn = template.given === undefined ? undefined : this.#resends.enter(template.module)
-    try {
-      if (plan.replace === undefined || !this.#successors.has(plan.key)) return await this.#store(attempt, turn)
-    } catch (error) {
-      if (!isCardumenError(error, 'run-cancelling')) throw error
-    } finally {
-      if (turn !== undefined) this.#resends.leave(turn)
-    }
+    // A start that has waited for a staged write may not be stored yet.
+    if (following === 'caught-up' && this.#successors.size > 0)
+      attempt.heldIn = partitionsOf(attempt).find((partition) => this.#successors.has(partition)) ?? heldIn
+    const isBehind = attempt.heldIn !== undefined || (plan.replace !== undefined && this.#successors.has(plan.key))
+    const started = isBehind ? undefined : await this.#storeInTurn(attempt)
+    if (started !== undefined) return started
     // Later jobs of the queue need not wait for this cleanup.
     this.#order.onSent(ticket)
-    return await this.#afterCleanup(attempt.plan.key, guard, () => this.#store(attempt))
+    return await this.#afterCleanup(attempt.heldIn ?? attempt.plan.key, guard, async () => {
+      if (attempt.heldIn !== undefined) await this.#parts.committed.untilClear(partitionsOf(attempt), guard)
+      return await this.#store(attempt)
+    })
+  }
+
+  /** Undefined if the start must wait for a cleanup. */
+  async #storeInTurn(attempt: Attempt): Promise<Started | undefined> {
+    const { template, following } = attempt
+    const turn = template.given === undefined ? undefined : this.#resends.enter(template.module)
+    const stagingTurn = following === 'needless' ? undefined : this.#stagingResends.enter('')
+    try {
+      return await this.#store(attempt, turn, stagingTurn)
+    } catch (error) {
+      if (!isCardumenError(error, 'run-cancelling')) throw error
+      return undefined
+    } finally {
+      if (turn !== undefined) this.#resends.leave(turn)
+      if (stagingTurn !== undefined) this.#stagingResends.leave(stagingTurn)
+    }
   }
 
   /** The starts that wait for one key keep their order. */
@@ -124,7 +166,7 @@ export class Starter {
   }
 
   /** The first write expects the key to be free, which saves a read. */
-  async #store(attempt: Attempt, turn?: Turn): Promise<Started> {
+  async #store(attempt: Attempt, turn?: Turn, stagingTurn?: Turn): Promise<Started> {
     const { member, contents, starts } = this.#parts
     const { original, template, startedAtMs, guard } = attempt
     let existing: StoredRun | undefined
@@ -132,6 +174,7 @@ export class Starter {
       const { plan, declared } = attempt
       const { key, startId, input } = plan
       if (turn !== undefined) await this.#resends.untilDue(turn, declared.check.conditions[0]?.key)
+      if (stagingTurn !== undefined) await this.#stagingResends.untilDue(stagingTurn, attempt.following)
       const stored = input.length <= inlineBytesMax ? input : await contents.store(input, rowNameOf(key))
       const spec = starts.specOf(declared.template, stored, startedAtMs, startId)
       const decision = existing === undefined ? creationOf(spec, plan) : await starts.decide(existing, spec, plan)
@@ -142,6 +185,7 @@ export class Starter {
       const committed =
         decision.kind === 'create' ? this.#create(attempt, decision.row) : this.#send(attempt, decision.change)
       if ((await committed).succeeded) return { isNew: true, runId: startId }
+      if (attempt.following === 'by-condition') await this.#followFirstStaged(attempt)
       existing = await readRun(member.engine, key)
       const isTaken = existing !== undefined && decision.kind === 'create'
       // Under a key from an outdated declaration, the start would return or replace an unrelated run.
@@ -150,6 +194,15 @@ export class Starter {
       Object.assign(attempt, await starts.keyed(original, template))
       if (attempt.plan.key !== key) existing = undefined
     }
+  }
+
+  /** @throws CardumenError `run-cancelling` if a staged write is held up, so that the start is repeated after it. */
+  async #followFirstStaged(attempt: Attempt): Promise<void> {
+    const { member, committed } = this.#parts
+    if ((await member.engine.staging?.checkUse()) !== true) return
+    attempt.heldIn = await committed.heldPartition(partitionsOf(attempt))
+    attempt.following = 'caught-up'
+    if (attempt.heldIn !== undefined) throw cancellingRun(attempt.plan.key)
   }
 
   /** This member may claim a ready run in the same commit. A job has to wait for its turn in its queue. */
@@ -166,8 +219,12 @@ export class Starter {
     })
   }
 
-  #send({ plan, declared: { check }, guard, ticket }: Attempt, change: RunChange): Promise<TransactionResult> {
-    const committed = guard.transact(check === noChange ? change : together(check, change))
+  #send(
+    { plan, declared: { check }, guard, ticket, following }: Attempt,
+    change: RunChange,
+  ): Promise<TransactionResult> {
+    const checked = check === noChange ? change : together(check, change)
+    const committed = guard.transact(following === 'by-condition' ? ifNeverStaged(checked) : checked)
     // A start with `replace` holds back the next start until it has finished, so that the last start wins.
     if (plan.replace === undefined) this.#order.onSent(ticket)
     return committed
@@ -188,6 +245,10 @@ export class Starter {
     void Promise.resolve().then(() => (this.#shared = undefined))
     return destination
   }
+}
+
+function partitionsOf({ plan, declared }: Keyed): string[] {
+  return [...partitionsOfJob(declared.template.job), runPartitionOf(plan.key)]
 }
 
 function goTogether(first: PlannedStart, plan: PlannedStart): boolean {

@@ -464,11 +464,9 @@ export function replacedKeyOf(key: string, runId: string): string {
   return `${replacedPrefix}${runId}/${key}`
 }
 
-export const runPartitionPrefix = 'run '
-
 /** The staged writes of one run take effect in order. */
 export function runPartitionOf(key: string): string {
-  return runPartitionPrefix + JSON.stringify(key)
+  return `run ${JSON.stringify(key)}`
 }
 
 export function outcomeIdOf(child: string): string {
