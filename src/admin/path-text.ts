@@ -11,7 +11,7 @@ export function isPath(text: string): boolean {
 /** Removes a slash at the end. @throws CardumenError `option-invalid` if the path does not begin with a slash. */
 export function checkedPath(text: string): string {
   if (!isPath(text)) throw usageError('A directory path must begin with "/".', '"cardumen ls /" lists the root.')
-  return text.replace(/\/+$/, '') || '/'
+  return text.replace(/(?<!\/)\/+$/, '') || '/'
 }
 
 export function pathWithin(folder: string, name: string): string {

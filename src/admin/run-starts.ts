@@ -1,5 +1,6 @@
 /** Starts runs for the console and the command line. Neither loads the code, and both start only what the system knows. */
 import { CardumenError } from '../base/cardumen-error.ts'
+import { quoted } from '../base/excerpt.ts'
 import { abridged } from '../base/text.ts'
 import { workName as programsWork } from '../services/detached/interface.ts'
 import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
@@ -44,7 +45,7 @@ export async function startRun(system: System, call: Call, options: StartOptions
   const module = (await startableModules(system)).find((each) => each === work || workNameOf(each) === work)
   if (module !== undefined) return await runs.startIn(module, functionName, args, options)
   const known = abridged((await startableNames(system)).join(', '), hintCharactersMax)
-  throw new CardumenError('name-unknown', `This system knows no work or module ${JSON.stringify(work)}.`, {
+  throw new CardumenError('name-unknown', `This system knows no work or module ${quoted(work)}.`, {
     hint: known === '' ? 'Start the program that serves it first.' : `Choose one of: ${known}`,
   })
 }

@@ -6,6 +6,7 @@
  * their text. Protocol machines do not throw: they report codes as data, and the kernel converts them to this class.
  */
 import type { ErrorCode } from './error-codes.ts'
+import { excerptOf, quoted } from './excerpt.ts'
 import { fieldOf } from './thrown.ts'
 
 /**
@@ -13,6 +14,9 @@ import { fieldOf } from './thrown.ts'
  * package.
  */
 const brandKey = Symbol.for('cardumen.error')
+
+/** A refusal quotes its input with `excerptOf`. This is the bound for one that quotes another error, or many inputs. */
+const refusalCharactersMax = 8_192
 
 /** Whether the operation that failed has run. */
 export type Executed = 'no' | 'yes' | 'unknown'
@@ -34,11 +38,19 @@ export class CardumenError extends Error {
   declare readonly hint: string | undefined
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause })
+    const { executed = 'no', hint } = details
+    super(
+      executed === 'no' ? bounded(message) : message,
+      details.cause === undefined ? undefined : { cause: details.cause },
+    )
     this.code = code
-    this.executed = details.executed ?? 'no'
-    if (details.hint !== undefined) this.hint = details.hint
+    this.executed = executed
+    if (hint !== undefined) this.hint = bounded(hint)
   }
+}
+
+function bounded(text: string): string {
+  return typeof text === 'string' ? excerptOf(text, refusalCharactersMax) : text
 }
 
 Object.defineProperty(CardumenError.prototype, brandKey, { value: true })
@@ -68,10 +80,11 @@ export function withLastError(error: CardumenError, last: CardumenError | undefi
 /** @param expected - completes "it must be …". */
 export function invalidOption(name: string, value: unknown, expected: string): CardumenError {
   // Other strings are not quoted, because callers also pass a description, such as the name of a type.
-  const isMistakable = expectsNumber.test(expected) || (typeof value === 'string' && readsAsOtherType.test(value))
+  const isMistakable =
+    expectsNumber.test(expected) || (typeof value === 'string' && readsAsOtherType.test(excerptOf(value)))
   return new CardumenError(
     'option-invalid',
-    `${name} is ${isMistakable ? literalOf(value) : String(value)}; it must be ${expected}.`,
+    `${name} is ${isMistakable ? literalOf(value) : excerptOf(value)}; it must be ${expected}.`,
   )
 }
 
@@ -80,8 +93,8 @@ const readsAsOtherType = /^\s*(-?[\d.]+\w*|true|false|Infinity|NaN)?\s*$/
 
 /** A value for a message, in which the text "5" and the bigint 5n must not look like the number 5. */
 export function literalOf(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value)
-  return typeof value === 'bigint' ? `${value}n` : String(value)
+  if (typeof value === 'string') return quoted(value)
+  return typeof value === 'bigint' ? `${excerptOf(value)}n` : excerptOf(value)
 }
 
 /** For `catch`: gives `fallback` in place of a CardumenError that has one of the codes. */

@@ -6,6 +6,7 @@
  * become equal. Numbers with a fraction or an exponent are doubles, as usual.
  */
 import { CardumenError } from './cardumen-error.ts'
+import { excerptOf } from './excerpt.ts'
 
 /** The codec takes every number of this many decimal digits, with either sign. */
 const wholeDigitsMax = 19_727
@@ -39,6 +40,6 @@ export function bigintOf(digits: string): bigint {
 function exactNumber(value: number, source: string): number | bigint {
   if (Number.isSafeInteger(value) || String(value) === source) return value
   if (/^-?\d+$/.test(source)) return bigintOf(source)
-  if (!Number.isFinite(value)) throw new SyntaxError(`The number ${source.slice(0, 40)} is too large`)
+  if (!Number.isFinite(value)) throw new SyntaxError(`The number ${excerptOf(source)} is too large`)
   return value
 }

@@ -6,6 +6,7 @@ export function intendedName(given: string, names: readonly string[]): string | 
   const typed = lettersOf(given)
   const distanceTo = (name: string): number => editDistance(typed, lettersOf(name))
   const isNear = (name: string): boolean => {
+    if (typed.length > name.length + 2) return false
     const allowsTwo = name.length >= 6 || sorted(typed) === sorted(lettersOf(name))
     return distanceTo(name) <= (allowsTwo ? 2 : 1)
   }

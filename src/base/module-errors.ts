@@ -2,6 +2,7 @@
  * The errors for a module that cannot run a function, whatever thread, process or simulated member was to run it.
  */
 import { CardumenError } from './cardumen-error.ts'
+import { excerptOf } from './excerpt.ts'
 import { asError, messageOf } from './thrown.ts'
 
 export function moduleFailed(url: string, thrown: unknown): CardumenError {
@@ -11,5 +12,5 @@ export function moduleFailed(url: string, thrown: unknown): CardumenError {
 }
 
 export function functionUnknown(url: string, name: string): CardumenError {
-  return new CardumenError('function-unknown', `${url} exports no function ${name}.`)
+  return new CardumenError('function-unknown', `${url} exports no function ${excerptOf(name)}.`)
 }

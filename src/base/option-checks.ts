@@ -3,6 +3,7 @@
  * that is valid but probably not meant gets a warning.
  */
 import { CardumenError, invalidOption } from './cardumen-error.ts'
+import { excerptOf } from './excerpt.ts'
 import { safeLine } from './safe-text.ts'
 
 /** Absent in a browser. A warning has no effect on the program, so it leaves a simulation deterministic. */
@@ -11,7 +12,7 @@ declare const process: { emitWarning?(text: string, options: object): void } | u
 /** Names may be computed, so the memory of warnings needs a bound. */
 const warningsMax = 256
 const warned = new Set<string>()
-const shownCharactersMax = 64
+const comparedCharactersMax = 64
 
 /** As instants, these are in 2020 and 2039. Durations of 50 years and of 70 or more, which stand for "never", lie outside. */
 const presentMsMin = 1.6e12
@@ -62,7 +63,7 @@ export function checkOptionNames<Options, const Names extends readonly string[]>
     throw invalidOption(`The last argument of ${subject}`, options, 'an object with options')
   const unknown = unknownOptionIn(options, names)
   if (unknown === undefined) return
-  const message = `${subject} has no option "${unknown.slice(0, shownCharactersMax)}"; use ${names.join(', ')}.`
+  const message = `${subject} has no option "${excerptOf(unknown)}"; use ${names.join(', ')}.`
   throw new CardumenError('option-invalid', message, { hint: hints?.get(unknown) ?? guessFor(unknown, names) })
 }
 
@@ -78,7 +79,9 @@ export function unknownSettings(source: string, settings: unknown, names: readon
   if (typeof settings !== 'object' || settings === null) return []
   return Object.keys(settings)
     .filter((name) => !names.includes(name))
-    .map((name) => `"${name}" in ${source} is ignored. ${guessFor(name, names) ?? `Use ${names.join(', ')}.`}`)
+    .map(
+      (name) => `"${excerptOf(name)}" in ${source} is ignored. ${guessFor(name, names) ?? `Use ${names.join(', ')}.`}`,
+    )
 }
 
 export function warnOnce(code: string, text: string, advice: () => string): void {
@@ -96,7 +99,7 @@ export function warn(code: string, text: string): void {
  * `timeoutMs` does `timeout`.
  */
 export function guessFor(given: string, names: readonly string[]): string | undefined {
-  const typed = given.slice(0, shownCharactersMax).toLowerCase()
+  const typed = given.slice(0, comparedCharactersMax).toLowerCase()
   const near = names
     .map((name) => ({ name, lower: name.toLowerCase(), distance: editDistance(typed, name.toLowerCase()) }))
     .filter(
@@ -209,7 +212,7 @@ export function checkCount(
   most = Number.MAX_SAFE_INTEGER,
 ): asserts value is number {
   // The default limit would only clutter the message, unless it is the cause.
-  const isLimited = most < Number.MAX_SAFE_INTEGER || Number(value) > most
+  const isLimited = most < Number.MAX_SAFE_INTEGER || (typeof value === 'number' && value > most)
   checkNumber(what, value, { kind: 'count', least, most: isLimited ? most : Infinity })
 }
 

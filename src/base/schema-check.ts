@@ -1,6 +1,10 @@
 /** Checks a value against a Standard Schema, and only creates a promise if the schema is asynchronous. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, type Executed } from './cardumen-error.ts'
+import { excerptOf } from './excerpt.ts'
+
+/** The message of an issue may quote the value, or list all of its unknown keys. */
+const issueCharactersMax = 1_000
 
 export interface Refusal {
   readonly code: 'input-refused' | 'output-refused' | 'state-refused'
@@ -48,11 +52,13 @@ function validated(
 
 function accepted(result: StandardSchemaV1.Result<unknown>, refusal: Refusal): unknown {
   if (!result.issues) return result.value
-  const issues = result.issues.slice(0, 5).map((issue) => `${pathOf(issue)}${issue.message}`)
+  const issues = result.issues
+    .slice(0, 5)
+    .map((issue) => `${pathOf(issue)}${excerptOf(issue.message, issueCharactersMax)}`)
   throw refused(refusal, `it does not match its schema: ${issues.join('; ')}`)
 }
 
 function pathOf(issue: StandardSchemaV1.Issue): string {
   if (issue.path === undefined || issue.path.length === 0) return ''
-  return `${issue.path.map((step) => String(typeof step === 'object' ? step.key : step)).join('.')}: `
+  return `${issue.path.map((step) => excerptOf(typeof step === 'object' ? step.key : step)).join('.')}: `
 }

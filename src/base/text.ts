@@ -73,9 +73,6 @@ function rank(unit: number): number {
   return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit
 }
 
-/** How much of its input a refusal quotes, in TypeScript and in SQL. */
-export const excerptCharactersMax = 200
-
 /** Keeps the first characters of a longer text, and adds an ellipsis. */
 export function abridged(text: string, charactersMax: number): string {
   return text.length > charactersMax ? `${text.slice(0, charactersMax).toWellFormed()}…` : text

@@ -3,6 +3,8 @@
  * that throws, a revoked proxy. Nothing here throws, so a call that ran is always reported as having run.
  */
 
+const shownPartsMax = 100_000
+
 /** Also recognises errors of another realm, such as a `vm` context. */
 export function isError(thrown: unknown): thrown is Error {
   return Error.isError(thrown) || isInstance(thrown, Error)
@@ -49,11 +51,29 @@ export function asError(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(`a value that is not an Error was thrown: ${textOf(thrown)}`)
 }
 
+/** A value with very many parts is not shown. */
 export function textOf(value: unknown): string {
-  const text = attempt(() => String(value))
+  const text = attempt(() => (Array.isArray(value) ? joined(value, { parts: shownPartsMax }) : String(value)))
   // Show the fields of an object that has no text of its own.
   if (text !== undefined && !text.startsWith('[object ')) return text
-  return attempt(() => JSON.stringify(value)) ?? text ?? 'a value that cannot be read'
+  const left = { parts: shownPartsMax }
+  const json = attempt(() => JSON.stringify(value, (key, part: unknown) => counted(part, left, key)))
+  return json ?? text ?? (left.parts < 0 ? 'a value that is too large to show' : 'a value that cannot be read')
+}
+
+/** Like `String`, which would have no bound for an array with holes or shared parts. */
+function joined(items: readonly unknown[], left: { parts: number }): string {
+  return Array.from(items, (item) => {
+    if (!Array.isArray(item)) return counted(String(item ?? ''), left)
+    return joined(counted(item, left), left)
+  }).join()
+}
+
+/** Every 100 characters count as a further part. */
+function counted<Part>(part: Part, left: { parts: number }, key = ''): Part {
+  left.parts -= 1 + (key.length + (typeof part === 'string' ? part.length : 0)) / 100
+  if (left.parts < 0) throw new RangeError('too many parts')
+  return part
 }
 
 /** Undefined if `read` throws. */

@@ -1,5 +1,6 @@
 /** An invitation: all that a partner needs to use one grant. It holds no capability, and does not name the path. */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { quoted } from '../base/excerpt.ts'
 import { objectOf, text } from '../kernel/schemas.ts'
 import { fromCopiedText, toCopiedText } from '../node/hosts/copied-text.ts'
 
@@ -39,7 +40,7 @@ export function parseAddress(address: string): { readonly host: string; readonly
   const [, name, ipv6, digits] = /^(?:([\w.-]{1,253})|\[([\da-fA-F:.]{2,45})\]):(\d{1,5})$/.exec(address) ?? []
   const [host, port] = [name ?? ipv6, Number(digits)]
   if (host !== undefined && port >= 1 && port <= 65_535) return { host, port }
-  throw invalidOption('The address', JSON.stringify(address), `a host and a port, such as example.org:${portDefault}`)
+  throw invalidOption('The address', quoted(address), `a host and a port, such as example.org:${portDefault}`)
 }
 
 export function isHex(given: string): boolean {

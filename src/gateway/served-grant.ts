@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import { BoundedMap } from '../base/bounded-map.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import { allRights } from '../kernel/capabilities/rights.ts'
 import { type CallOptions, isOperationName } from '../kernel/service.ts'
@@ -107,7 +108,10 @@ export class ServedGrant {
     const nowMs = this.#system.clock.now()
     const request = requestOf(headers, nowMs)
     if (request.ticket === undefined && this.grant.operations?.includes(request.operation) === false)
-      throw new CardumenError('right-missing', `The grant does not include the operation "${request.operation}".`)
+      throw new CardumenError(
+        'right-missing',
+        `The grant does not include the operation "${excerptOf(request.operation)}".`,
+      )
     checkSize('argument', request.sizeBytes, 'no')
     this.#meter.begin(request.sizeBytes, nowMs)
     return request

@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import { checkCount, checkDuration, checkFlag, checkOptionNames } from '../base/option-checks.ts'
 import { safeLine } from '../base/safe-text.ts'
 import { defaultTimeoutMs } from '../kernel/calls/calls.ts'
@@ -148,7 +149,7 @@ class ServiceServer {
     const name = steps.pop() ?? ''
     const operation = this.#operations.get(name)
     if (operation === undefined) {
-      const message = `${this.#service.name} has no operation "${safeLine(name).slice(0, 128)}"; ${documentName} lists them.`
+      const message = `${this.#service.name} has no operation "${safeLine(excerptOf(name))}"; ${documentName} lists them.`
       throw new Refusal(404, 'operation-unknown', message)
     }
     const client = this.#clientFor(capability, steps, name)

@@ -7,6 +7,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import type { Address } from '../base/identifiers.ts'
 import { loggedAs } from '../base/logged.ts'
 import { checkName } from '../base/name.ts'
@@ -129,7 +130,7 @@ export function defineService(name: string, operations: Operations, objects?: Ob
   }
   for (const operation of names) {
     if (!isOperationName(operation)) {
-      throw new CardumenError('name-invalid', `"${operation}" is not a valid operation name for ${name}.`)
+      throw new CardumenError('name-invalid', `"${excerptOf(operation)}" is not a valid operation name for ${name}.`)
     }
     rightsOf(operations[operation]?.right ?? 0)
     checkOptionNames(`The definition of ${name}.${operation}`, operations[operation], [

@@ -1,6 +1,7 @@
 /** Reads the files of `--env-file`, with Node's own parser. Values are secrets, so no error quotes a file. */
 import { parseEnv } from 'node:util'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import { messageOf } from '../base/thrown.ts'
 import { linesOf, readTextSync } from './text-decoding.ts'
 
@@ -24,6 +25,8 @@ function envFileText(path: string): string {
     if (isCardumenError(cause)) throw cause
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const reason = isMissing ? 'does not exist' : `cannot be read: ${messageOf(cause)}`
-    throw new CardumenError('option-invalid', `The environment file ${path} ${reason}.`, { cause })
+    throw new CardumenError('option-invalid', `The environment file ${excerptOf(path)} ${excerptOf(reason)}.`, {
+      cause,
+    })
   }
 }

@@ -12,6 +12,7 @@ import { isAbsolute, join, resolve } from 'node:path'
 import process from 'node:process'
 import { pathToFileURL } from 'node:url'
 import { CardumenError } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import { attempt } from '../base/thrown.ts'
 import { currentFolder } from './working-folder.ts'
 
@@ -62,9 +63,13 @@ export function valuesOfOption(option: string): string[] {
 export function resolveImport(name: string, folder = '.'): string {
   const url = found('--import', isAbsolute(name) ? pathToFileURL(name).href : name, resolve(folder))
   if (url.startsWith('file:') ? attempt(() => statSync(new URL(url)).isFile()) : URL.canParse(url)) return url
-  throw new CardumenError('option-invalid', `The module "${name}" of --import was not found from ${resolve(folder)}.`, {
-    hint: 'Name an installed package, or a file with its ending and a leading "./".',
-  })
+  throw new CardumenError(
+    'option-invalid',
+    `The module "${excerptOf(name)}" of --import was not found from ${resolve(folder)}.`,
+    {
+      hint: 'Name an installed package, or a file with its ending and a leading "./".',
+    },
+  )
 }
 
 function nodeOptions(): string[] {

@@ -6,6 +6,7 @@
  * same time is a bug in the program.
  */
 import { CardumenError } from '../base/cardumen-error.ts'
+import { quoted } from '../base/excerpt.ts'
 import { toUtf8 } from '../base/text.ts'
 
 const nameBytesMax = 255
@@ -45,5 +46,5 @@ export interface DiskFile {
 export function checkFileName(name: string): string {
   const isPlain = name !== '' && name !== '.' && name !== '..' && !/[/\\\0]|\p{Surrogate}/u.test(name)
   if (isPlain && name.length <= nameBytesMax && toUtf8(name).length <= nameBytesMax) return name
-  throw new CardumenError('name-invalid', `${JSON.stringify(name.slice(0, 80))} is not a valid file name.`)
+  throw new CardumenError('name-invalid', `${quoted(name)} is not a valid file name.`)
 }

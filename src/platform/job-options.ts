@@ -1,10 +1,11 @@
 /** Checks the options of a job, whether a program or a step starts it. Steps share its attempts and backoff. */
 import { CardumenError } from '../base/cardumen-error.ts'
+import { quoted } from '../base/excerpt.ts'
 import { crc32 } from '../base/crc32.ts'
 import { checkNumber, guessFor, type Refusal, unknownOptionIn, warnOfIneffective } from '../base/option-checks.ts'
 import { seededRandom } from '../base/random.ts'
 import { toUtf8 } from '../base/text.ts'
-import { encode } from '../base/codec/codec.ts'
+import { encodeWithin } from '../base/codec/codec.ts'
 import { isThenable } from '../base/thrown.ts'
 import { type Duration, epochMsOf, lacksTimeZone, millisecondsOf, type PointInTime } from '../base/temporal.ts'
 
@@ -115,9 +116,8 @@ const carriedBytesMax = 4_096
 export function carrying<Queue>(settings: JobSettings<Queue>, value: unknown, invalid: Refusal): JobSettings<Queue> {
   if (value === undefined) return settings
   if (isThenable(value)) throw invalid('carried', 'a promise', 'plain data, so middleware.carry cannot be async')
-  const carried = encode(value)
-  if (carried.length > carriedBytesMax)
-    throw invalid('carried', `${carried.length} bytes long`, `at most ${carriedBytesMax}`)
+  const carried = encodeWithin(value, carriedBytesMax)
+  if (carried === undefined) throw invalid('carried', 'too large', `a value of at most ${carriedBytesMax} bytes`)
   return { ...settings, carried }
 }
 
@@ -241,6 +241,6 @@ function checkedTags(tags: readonly string[], invalid: Refusal): readonly string
 
 export function checkGroup(group: unknown, invalid: Refusal): void {
   if (typeof group === 'string' && group !== '' && group.length <= groupCharactersMax && group.isWellFormed()) return
-  const shown = typeof group === 'string' ? JSON.stringify(group.slice(0, 40)) : `of type ${typeof group}`
+  const shown = typeof group === 'string' ? quoted(group) : `of type ${typeof group}`
   throw invalid('group', shown, `a text of 1 to ${groupCharactersMax} characters`)
 }

@@ -7,6 +7,7 @@ import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { asError, messageOf } from '../base/thrown.ts'
 import { isErrorCode } from '../base/error-codes.ts'
 import { encodeOwn } from '../base/codec/codec.ts'
+import { messageBytesMax } from '../base/frames/cells.ts'
 import type { FoundCode } from './project.ts'
 import type { RunningJob } from './running-job.ts'
 import type { JobFailure, JobReply } from './workers.ts'
@@ -20,10 +21,14 @@ export interface Answer {
 export function okAnswer(value: unknown, found?: FoundCode): Answer {
   try {
     const reply: JobReply = found === undefined ? [0, value] : [0, value, found]
-    return { status: 'ok', reply: encodeOwn(reply) }
+    return { status: 'ok', reply: encodeOwn(reply, messageBytesMax) }
   } catch (error) {
     const message = isCardumenError(error) ? `The result: ${error.message.replace('$[1]', '$')}` : messageOf(error)
-    return failed({ code: 'cannot-travel', executed: 'yes', message })
+    return failed({
+      code: isCardumenError(error, 'too-large') ? 'too-large' : 'cannot-travel',
+      executed: 'yes',
+      message,
+    })
   }
 }
 

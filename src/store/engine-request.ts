@@ -1,7 +1,7 @@
 /** What all requests to the engine on behalf of a caller share: the check of names, the caller's time limit, and waiting for an absent engine. */
 import { CardumenError, type Executed, isCardumenError, restated, withLastError } from '../base/cardumen-error.ts'
 import { checkWait, checkOptionNames } from '../base/option-checks.ts'
-import { encode } from '../base/codec/codec.ts'
+import { encodeWithin, refuseSize } from '../base/codec/codec.ts'
 import type { ErrorCode } from '../base/error-codes.ts'
 import { type Signal, signalSource, type SignalSource } from '../base/signal.ts'
 import { isTemporaryFor } from '../base/temporary-errors.ts'
@@ -181,9 +181,9 @@ export function checkText(what: string, text: unknown, charactersMax: number): v
 }
 
 /** @param name - stands for the value in the error. */
-export function encodeAs(name: string, value: unknown): Uint8Array {
+export function encodeAs(name: string, value: unknown, bytesMax: number): Uint8Array {
   try {
-    return encode(value)
+    return encodeWithin(value, bytesMax) ?? refuseSize(bytesMax)
   } catch (error) {
     throw isCardumenError(error) ? restated(error, { message: error.message.replace(/^\$/, () => name) }) : error
   }

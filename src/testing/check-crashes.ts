@@ -10,6 +10,8 @@ import { inspect, isDeepStrictEqual } from 'node:util'
 import { checkOptionNames } from '../base/option-checks.ts'
 import { attempt, messageOf } from '../base/thrown.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
+import { contentBytesMax } from '../services/contents/interface.ts'
+import { isTooLarge } from '../base/codec/codec.ts'
 import { plain } from '../node/local/plain-value.ts'
 import type { ReplayThread } from '../services/durable/replay/replayer.ts'
 import { stepsOfJournal } from '../services/durable/runs/read/inspect.ts'
@@ -206,7 +208,7 @@ async function playRound(
   const end = await endOf(run)
   run.close()
   await cutOff()
-  const observed = options.observe === undefined ? {} : { observed: structuredClone(await options.observe()) }
+  const observed = options.observe === undefined ? {} : { observed: copyOfObserved(await options.observe()) }
   return { outcome: { crash: crash ?? 'without a crash', ...end, ...observed }, bodies, moments, run }
 }
 
@@ -235,6 +237,13 @@ function isSame(left: CrashOutcome, right: CrashOutcome): boolean {
     observed,
   ]
   return isEqual(comparable(left), comparable(right))
+}
+
+/** Comparing walks every hole and every occurrence of a shared part. @throws CardumenError `too-large`. */
+function copyOfObserved(observed: unknown): unknown {
+  if (isTooLarge(observed, contentBytesMax))
+    throw new CardumenError('too-large', `The result of observe is over the limit of ${contentBytesMax} bytes.`)
+  return structuredClone(observed)
 }
 
 /** Node takes any two values of one type of Temporal for equal, so their JSON is compared too. */

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import timers from 'node:timers'
 import { fileURLToPath } from 'node:url'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import { checkDuration, checkOptionNames } from '../base/option-checks.ts'
 import { attempt } from '../base/thrown.ts'
 import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
@@ -113,7 +114,7 @@ function filesAt(path: string): string[] {
   const names = attempt(() => readdirSync(path, { recursive: true, encoding: 'utf8' })) ?? []
   const files = names.filter((name) => name.endsWith('.json')).map((name) => join(path, name))
   if (files.length > 0) return files.toSorted()
-  throw new CardumenError('option-invalid', `There is no journal at ${path}.`, {
+  throw new CardumenError('option-invalid', `There is no journal at ${excerptOf(path)}.`, {
     hint: 'Save some with "cardumen work journals FOLDER", or with saveJournal.',
   })
 }

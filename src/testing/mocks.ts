@@ -5,6 +5,7 @@
  * real code is about to run under a name that is one typo away. Otherwise it gets a warning at the end.
  */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import { checkNumber, warnOnce } from '../base/option-checks.ts'
 
 /** A mock. For a step it gets the body's context; for a child, the arguments of the child's function. */
@@ -61,7 +62,11 @@ export class Mocks {
     const names = Object.keys(steps)
     for (const name of names)
       if (typeof steps[name] !== 'function')
-        throw invalidOption(`The replacement of step "${name}"`, steps[name], 'a function, such as () => value')
+        throw invalidOption(
+          `The replacement of step "${excerptOf(name)}"`,
+          steps[name],
+          'a function, such as () => value',
+        )
     this.#steps = steps
     this.#patterns = names.filter((name) => name.endsWith('*')).toSorted((left, right) => right.length - left.length)
     this.#unmatched = new Set(names.filter((name) => !optionals.has(steps[name] as Replacement)))

@@ -1,6 +1,7 @@
 /** Runs one durable function and its children under a test, on a simulated clock. */
 import { inputAcceptedAtOnce } from '../services/durable/replay/checked-arguments.ts'
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
+import { excerptOf } from '../base/excerpt.ts'
 import { decode } from '../base/codec/codec.ts'
 import { checkNumber, checkOptionNames, warnOnce } from '../base/option-checks.ts'
 import { type Duration, millisecondsOf } from '../base/temporal.ts'
@@ -23,6 +24,7 @@ import { rehearseOtherPaths } from './other-paths.ts'
 import { parseToken, spareAnswer, tokenRefusal } from '../services/durable/replay/token-text.ts'
 import { afterRealTime, TestTime } from './test-time.ts'
 import { type Work, workKey } from '../services/durable/work/interface.ts'
+import { contentBytesMax } from '../services/contents/interface.ts'
 
 /** A function that sleeps and wakes this often within one call is taken to be endless. */
 const timersMax = 20_000
@@ -136,7 +138,7 @@ export class FamilyRun implements TestRun {
     if (!Array.isArray(args)) throw invalidOption('The second argument', args, "a list of the function's arguments")
     const work = workTargetOf(target)?.work?.() as Work | undefined
     const { steps, system = noSystem, carried = work?.[workKey].middleware?.carry?.() } = options
-    const given = encodeAs('args', args)
+    const given = encodeAs('args', args, contentBytesMax)
     const accepted = inputAcceptedAtOnce(target, given)
     const input = accepted ?? given
     const call = { input, takesKey: options.key === undefined }
@@ -222,7 +224,7 @@ export class FamilyRun implements TestRun {
     if (run === undefined)
       throw new CardumenError(
         'run-unknown',
-        `The test has no run "${to}" yet; it has "${[...runs.keys()].join('", "')}".`,
+        `The test has no run "${excerptOf(to)}" yet; it has "${[...runs.keys()].join('", "')}".`,
         {
           hint: 'Await run.skip() first, so that the child has been started.',
         },
@@ -233,7 +235,7 @@ export class FamilyRun implements TestRun {
       kind: 'message',
       id: `m${this.#sent++}`,
       name,
-      value: encodeAs(`${name}: value`, value),
+      value: encodeAs(`${name}: value`, value, contentBytesMax),
       atMs: time.nowMs,
     })
   }

@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { it } from 'node:test'
-import { setTimeout } from 'node:timers/promises'
+import { setImmediate, setTimeout } from 'node:timers/promises'
 import { messageOf } from '../../src/base/thrown.ts'
 import { defineService, defineWork, isCardumenError, join, RetryAfterError } from '../../src/cardumen.ts'
 import { MachineWorld, simulate } from '../../src/simulate.ts'
 import { Lock } from '../../src/threads.ts'
-import { runsSlowTests, slow } from '../support/effort.ts'
+import { furtherVariant, runsSlowTests, slow } from '../support/effort.ts'
 import { assertGolden } from '../support/golden.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { isExempt } from './exempt.ts'
@@ -29,6 +29,9 @@ const patienceMs = 20_000
 /** These start threads, processes or simulations, so only `--thorough` tries them. */
 const costly =
   /Thread\b|Process\.|Program\.|Organisation|Protocol|Simulation|Sensor|Actuator|offerRun|^(simulate|run|join|measure)/
+/** These accept almost any value, and then wait, listen, close the system or fail in the background. */
+const leavesTraces =
+  /\.close$|Async$|Channel|Pool|Gateway|Scheduler|UserThreads|^(serve|up|down|lend|popen|connect|dispatcher|team|System\.exec)/
 /** The required neighbours of a nested option. */
 const nestedSamples: Readonly<Record<string, object>> = {
   rate: { calls: 1, perMs: 1 },
@@ -82,6 +85,8 @@ it('a misspelt option is refused with the nearest name, and harms only its own c
   for (const { name, subject, path, rejects } of casesOf('names', await subjectsOf(system, folder.path, owned))) {
     if (!runsSlowTests && costly.test(name)) continue
     const meant = path.slice(path.lastIndexOf('.') + 1)
+    const ofLongName = messageOf(await outcomeOf(subject, path + 'x'.repeat(20_000), 1))
+    if (ofLongName.length > 1_500) wrong.push(`${name} quotes the whole name: ${ofLongName.slice(0, 80)}`)
     for (const misspell of misspellings) {
       const misspelt = path.slice(0, -meant.length) + misspell(meant)
       const outcome = await outcomeOf(subject, misspelt, 1)
@@ -92,6 +97,31 @@ it('a misspelt option is refused with the nearest name, and harms only its own c
   }
   assert.deepEqual(wrong, [])
   assert.equal(await system.files.text('/file'), 'text')
+})
+
+it('a refusal quotes only the start of a long argument or option', furtherVariant, async () => {
+  using folder = temporaryFolder()
+  await using system = await join({ home: folder.path })
+  await using owned = new AsyncDisposableStack()
+  const long = 'x'.repeat(20_000)
+  const values = [long, `${' '.repeat(20_000)}!`, [long], { [long]: long }]
+  const wordy = new Set<string>()
+  for (const { name, subject, path } of casesOf('names', await subjectsOf(system, folder.path, owned))) {
+    if (costly.test(name) || leavesTraces.test(name)) continue
+    const holder = path.slice(0, path.lastIndexOf('.') + 1)
+    const refusal = await outcomeOf(subject, holder + long, 1)
+    const options =
+      /; use (.*)\.$/
+        .exec(messageOf(refusal))?.[1]
+        ?.split(', ')
+        .filter((option) => option !== 'signal') ?? []
+    const outcomes = [refusal]
+    for (const each of [...subject.sample.keys().map(String), ...options.map((option) => holder + option)])
+      for (const value of values) outcomes.push(await soonestOutcomeOf(subject, each, value))
+    for (const { message, hint = '' } of outcomes.filter((outcome) => isCardumenError(outcome)))
+      if (message.length + hint.length > 1_500) wordy.add(`${name}: ${message.slice(0, 80)}`)
+  }
+  assert.deepEqual([...wordy], [])
 })
 
 it('a call with an unknown option has no effect, unless the value is undefined', async () => {
@@ -174,6 +204,11 @@ function* casesOf(kind: 'numbers' | 'names', subjectOf: (name: string) => Subjec
 
 function outcomeOf(subject: Subject, path: string, value: unknown): Promise<unknown> {
   return Promise.race([callWith(subject, path, value), setTimeout(patienceMs, 'no answer', { ref: false })])
+}
+
+/** A call that has accepted the value may wait for something else. */
+function soonestOutcomeOf(subject: Subject, path: string, value: unknown): Promise<unknown> {
+  return Promise.race([callWith(subject, path, value), setImmediate('waiting')])
 }
 
 async function callWith({ call, sample }: Subject, path: string, value: unknown): Promise<unknown> {

@@ -3,9 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Packr } from '#msgpackr'
 import { isThorough, notQuick, slow } from '../../../test/support/effort.ts'
+import { doubled, oversizedValues } from '../../../test/support/oversized-values.ts'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { isCardumenError } from '../cardumen-error.ts'
-import { decode, decodeCopy, encode, registerClass } from './codec.ts'
+import { decode, decodeCopy, encode, encodeWithin, registerClass } from './codec.ts'
 
 class Ticket {
   readonly seat: number
@@ -285,7 +286,7 @@ const refusedValues: readonly (readonly [unknown, RegExp])[] = [
   [JSON.parse('{"a":{"__proto__":1}}'), /^\$\.a\.__proto__ cannot travel/],
   [{ a: [{ constructor: 1 }] }, /^\$\.a\[0\]\.constructor cannot travel: no field may have this name/],
   [{ then: () => {} }, /^\$\.then cannot travel/],
-  [loop, /^\$\.self\.self.* cannot travel: it is nested more than 128 levels deep, or contains itself/],
+  [loop, /^\$\.self cannot travel: it contains itself/],
   [{ huge: 2n ** 70_000n }, /^\$\.huge cannot travel: it is a bigint/],
   [{ query: new URLSearchParams() }, /^\$\.query cannot travel: it is an instance of URLSearchParams/],
 ]
@@ -303,6 +304,47 @@ test('a getter that throws is a value that cannot be sent', () => {
     },
   }
   assert.throws(() => encode(value), { code: 'cannot-travel' })
+})
+
+test('a limit refuses exactly the values whose bytes exceed it', async () => {
+  const anything = fc.anything({
+    withBigInt: true,
+    withDate: true,
+    withMap: true,
+    withSet: true,
+    withSparseArray: true,
+    withTypedArray: true,
+    key: fc.stringMatching(/^[a-z]{0,6}$/),
+  })
+  await fc.assert(
+    fc.property(anything, fc.constantFrom(1, 16, isThorough ? 2_000 : 100), fc.boolean(), (part, count, hasError) => {
+      const value = Array<unknown>(count).fill(hasError ? [part, Object.assign(new Error('failed'), { part })] : part)
+      const { length } = encode(value)
+      assert.equal(encodeWithin(value, length)?.length, length)
+      assert.equal(encodeWithin(value, length - 1), undefined)
+    }),
+    { numRuns: isThorough ? 100 : 20 },
+  )
+})
+
+test('a value that is small in memory and huge in bytes is refused, and an error leaves it out', () => {
+  for (const [name, value] of Object.entries(oversizedValues())) {
+    assert.throws(() => encode({ inside: [value] }), { code: 'too-large' }, name)
+    assert.throws(() => encode([() => {}, value]), { code: 'cannot-travel', message: /^\$\[0\]/ }, name)
+    if (isThorough || name === 'holes')
+      assert.ok(encode(Object.assign(new Error('failed', { cause: value }), { value })).length < 8_000_000, name)
+  }
+})
+
+test('a part is read a few times at most, however often it occurs or contains itself', () => {
+  let reads = 0
+  const counted = Object.defineProperty({}, 'field', { enumerable: true, get: () => ++reads })
+  const cyclic: unknown[] = [counted]
+  cyclic.push(cyclic)
+  assert.throws(() => encode(cyclic), { code: 'cannot-travel' })
+  assert.ok(reads < 12, `${reads}`)
+  assert.throws(() => encode(doubled(counted, (part) => [part, part])), { code: 'too-large' })
+  assert.ok(reads < 10_000, `${reads}`)
 })
 
 test('an error arrives with its class, message, stack, code and causes', () => {

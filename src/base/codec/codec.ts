@@ -15,39 +15,63 @@ import { withoutAnnotation } from './annotations.ts'
 import { asBuffer, buffersIn, largeSizeMin, markBuffers, markBytesMax, nextToken, taggedForm } from './buffer-marks.ts'
 import { plainView } from '../bytes.ts'
 import { CardumenError, isCardumenError } from '../cardumen-error.ts'
-import { messageOf } from '../thrown.ts'
+import { messageBytesMax } from '../frames/cells.ts'
+import { attempt, messageOf } from '../thrown.ts'
 import { readMessagePack } from './msgpack-reader.ts'
 import { writeSmallValue } from './msgpack-writer.ts'
-import { tagged, taggedDepthMax, untagged } from './tagged.ts'
+import { packError, tagged, taggedDepthMax, untagged } from './tagged.ts'
 import { type Culprit, depthMax, findCulprit, kindOf, met } from './sendable.ts'
 
 export { registerClass, type RegisteredClass } from './registered-classes.ts'
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, useToJSON: false, moreTypes: false })
 const reuseBuffer = 512
+/** What msgpackr can write. A journal that goes to a thread may be larger than any message between members. */
+const ownBytesMax = 2 ** 31
 /** The Buffer that msgpackr wrote to last. Asking a Buffer for its memory takes as long as packing a small value. */
 let target: { readonly buffer: Uint8Array; readonly memory: ArrayBufferLike; readonly offset: number } | undefined
 
 /**
  * The caller owns the returned bytes; they are not written to again.
- * @throws CardumenError `cannot-travel`, with the path of the culprit, such as `$.items[3].callback`.
+ * @throws CardumenError `cannot-travel`, with the path of the culprit, such as `$.items[3].callback`; `too-large`.
  */
 export function encode(value: unknown): Uint8Array {
-  return encodeValue(value, false)
+  return encodeWithin(value, messageBytesMax) ?? refuseSize(messageBytesMax)
 }
 
 /** A faster `encode` for frequent rows and messages, in which a program's values are bytes already. */
-export function encodeOwn(value: unknown): Uint8Array {
-  return encodeValue(value, true)
+export function encodeOwn(value: unknown, bytesMax: number = ownBytesMax): Uint8Array {
+  return encodeValue(value, true, bytesMax) ?? refuseSize(bytesMax)
 }
 
-function encodeValue(value: unknown, isOwn: boolean): Uint8Array {
+/**
+ * Like `encode`, but undefined for a value over the limit. The limit also bounds the work.
+ * @throws CardumenError `cannot-travel`.
+ */
+export function encodeWithin(value: unknown, bytesMax: number): Uint8Array | undefined {
+  const bytes = encodeValue(value, false, bytesMax)
+  return bytes !== undefined && bytes.length <= bytesMax ? bytes : undefined
+}
+
+/** Whether a value is sure to exceed the limit. Ask this before something without a bound walks it, such as a schema. */
+export function isTooLarge(value: unknown, bytesMax: number): boolean {
+  return attempt(() => kindOf(value, bytesMax, packError)) === 'too-large'
+}
+
+export function refuseSize(bytesMax: number): never {
+  throw new CardumenError('too-large', `$ is over the limit of ${bytesMax} bytes.`, {
+    hint: 'Keep the data in a file or an object store, and pass its name.',
+  })
+}
+
+function encodeValue(value: unknown, isOwn: boolean, bytesMax: number): Uint8Array | undefined {
   try {
     const small = writeSmallValue(value, isOwn)
     if (small !== undefined) return small
     const { buffers: buffersBefore, bareInstances: instancesBefore } = met
-    const kind = kindOf(value, 0)
-    if (kind === 'refused') throw refusalOf(findCulprit(value, '$', 0))
+    const kind = kindOf(value, bytesMax, packError)
+    if (kind === 'too-large') return undefined
+    if (kind === 'refused') throw refusalOf(findCulprit(value, '$'))
     let form = kind === 'plain' ? value : tagged(value)
     // msgpackr gets a plain copy, since the program may have registered an extension for the class of an instance.
     if (kind === 'plain' && met.bareInstances !== instancesBefore) form = untagged(tagged(value))

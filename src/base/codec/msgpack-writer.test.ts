@@ -38,7 +38,7 @@ describe('the writer of small values', () => {
       fc.property(fc.oneof(fc.constant(0), fc.integer({ min: 4_020, max: 4_100 })), anything, (size, last) => {
         const value = [new Uint8Array(size), last]
         const bytes = writeSmallValue(value)
-        if (bytes !== undefined) assert.deepEqual([kindOf(value, 0), bytes], ['plain', packed(value)])
+        if (bytes !== undefined) assert.deepEqual([kindOf(value), bytes], ['plain', packed(value)])
       }),
       { numRuns: 1_000 },
     )

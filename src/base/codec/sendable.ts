@@ -2,13 +2,18 @@
  * Decides which values can be sent, and in which of the codec's two forms.
  *
  * `kindOf` walks a value once without recording a path, since nearly every value is fine. Only after a refusal does
- * `findCulprit` walk it again to find its path. A cycle is detected as nesting over the limit.
+ * `findCulprit` walk it again to find its path.
+ *
+ * The walk also counts the bytes that the value needs at least, and ends at the caller's limit. A value can be tiny in
+ * memory and huge when it is encoded: an array may have holes, and a part may occur many times. So a length is counted
+ * before its items are read, and a large part is walked only once.
  */
 import { isBareInstance } from './bare-instances.ts'
 import { bufferPrototype } from './buffer-marks.ts'
 import { extraKeyOf, fieldNamesOfArray, symbolKeyOf } from './extra-fields.ts'
 import { isError } from '../thrown.ts'
 import { registeredClassOf } from './registered-classes.ts'
+import { excerptOf, quoted } from '../excerpt.ts'
 import { abridged } from '../text.ts'
 import { temporalTypeOf } from '../temporal.ts'
 
@@ -53,7 +58,15 @@ export function isRegExp(value: object): value is RegExp {
   return Object.getPrototypeOf(value) === RegExp.prototype
 }
 
-export type Kind = 'plain' | 'tagged' | 'refused'
+export type Kind = 'plain' | 'tagged' | 'refused' | 'too-large'
+
+/** The size of `undefined`, which also stands for a hole in an array. */
+export const holeBytes = 3
+/** A part is remembered if its walk has read this many values. Smaller values are walked without that memory. */
+const rememberedStepsMin = 32
+const forgottenBytesMax = 65_536
+/** To measure an error, it must be packed. It has about a megabyte at most, so the first few need not be. */
+const unmeasuredErrorsMax = 4
 
 export const typedArrayClasses = [
   Int8Array,
@@ -68,39 +81,187 @@ export const typedArrayClasses = [
   BigUint64Array,
 ] as const
 
-export function kindOf(value: unknown, depth: number): Kind {
-  switch (typeof value) {
-    case 'string':
-      return isCutText(value) ? 'tagged' : 'plain'
-    case 'number':
-    case 'boolean':
-    case 'undefined':
-      return 'plain'
-    case 'object':
-      return value === null ? 'plain' : kindOfObject(value, depth)
-    case 'bigint':
-      return kindOfBigint(value)
-    default:
-      return 'refused'
+/**
+ * A value that is not `too-large` may still exceed the limit, so its bytes must be checked too.
+ * @param packError - gives the form in which an error is sent.
+ */
+export function kindOf(value: unknown, bytesMax = Infinity, packError?: (error: Error) => unknown): Kind {
+  const walk = new Walk(bytesMax, packError)
+  const kind = walk.kindOf(value)
+  return kind !== 'refused' && walk.isOverLimit ? 'too-large' : kind
+}
+
+export function holesIn(array: readonly unknown[]): number {
+  return Math.max(0, array.length - Object.values(array).length)
+}
+
+interface WalkedPart {
+  readonly kind: Kind
+  readonly sizeBytes: number
+  /** In a deeper place, the part may exceed the limit of nesting. */
+  readonly depth: number
+}
+
+/** The first byte of each value is counted by its container. */
+class Walk {
+  readonly #bytesMax: number
+  readonly #packError: ((error: Error) => unknown) | undefined
+  readonly #ancestors: object[] = []
+  #walked: Map<object, WalkedPart> | undefined
+  #sizeBytes = 1
+  #steps = 0
+  #errors = 0
+
+  constructor(bytesMax: number, packError: ((error: Error) => unknown) | undefined) {
+    this.#bytesMax = bytesMax
+    this.#packError = packError
+  }
+
+  get isOverLimit(): boolean {
+    return this.#sizeBytes > this.#bytesMax
+  }
+
+  kindOf(value: unknown): Kind {
+    switch (typeof value) {
+      case 'string':
+        if (!this.#fits(value.length)) return 'too-large'
+        return isCutText(value) ? 'tagged' : 'plain'
+      case 'number':
+        if ((value | 0) !== value) this.#sizeBytes += 4
+        return 'plain'
+      case 'boolean':
+        return 'plain'
+      case 'undefined':
+        this.#sizeBytes += holeBytes - 1
+        return 'plain'
+      case 'object':
+        return value === null ? 'plain' : this.#kindOfPart(value)
+      case 'bigint':
+        return this.#kindOfBigint(value)
+      default:
+        return 'refused'
+    }
+  }
+
+  #fits(sizeBytes: number): boolean {
+    this.#sizeBytes += sizeBytes
+    return !this.isOverLimit
+  }
+
+  #kindOfPart(value: object): Kind {
+    const depth = this.#ancestors.length
+    const walked = this.#walked?.get(value)
+    if (walked !== undefined && depth <= walked.depth) return this.#fits(walked.sizeBytes) ? walked.kind : 'too-large'
+    if (this.#ancestors.includes(value)) return 'refused'
+    const bytesBefore = this.#sizeBytes
+    const stepsBefore = this.#steps
+    this.#ancestors.push(value)
+    const kind = this.#kindOfObject(value, depth)
+    this.#ancestors.pop()
+    if (this.#steps - stepsBefore >= rememberedStepsMin && this.#sizeBytes > forgottenBytesMax) {
+      this.#walked ??= new Map()
+      this.#walked.set(value, { kind, sizeBytes: this.#sizeBytes - bytesBefore, depth })
+      this.#steps = stepsBefore
+    }
+    return kind
+  }
+
+  #kindOfObject(value: object, depth: number): Kind {
+    const prototype: unknown = Object.getPrototypeOf(value)
+    if (depth >= depthMax && !isLeaf(value, prototype)) return 'refused'
+    if (prototype === Object.prototype || prototype === null)
+      return this.#kindOfFields(value as Record<string, unknown>)
+    if (prototype === Array.prototype) return this.#kindOfArray(value as readonly unknown[])
+    if (!this.#fits(leastBytesOf(value))) return 'too-large'
+    if (isBuiltIn(value, prototype) && (extraKeyOf(value) !== undefined || isViewWithMethods(value))) return 'refused'
+    if (isLeaf(value, prototype)) return 'plain'
+    if (prototype === Map.prototype) {
+      const map = value as ReadonlyMap<unknown, unknown>
+      return this.#kindOfMembers(2 * map.size, map.keys(), map.values())
+    }
+    if (prototype === Set.prototype) return this.#kindOfMembers((value as Set<unknown>).size, value as Set<unknown>)
+    if (isError(value)) return this.#kindOfError(value)
+    if (prototype === ArrayBuffer.prototype || isTypedArray(value)) return 'tagged'
+    if (isUrl(value) || isRegExp(value) || temporalTypeOf(value) !== undefined) return 'tagged'
+    if (registeredClassOf(value) !== undefined) return 'tagged'
+    if (!isBareInstance(value)) return 'refused'
+    met.bareInstances++
+    return Array.isArray(value) ? this.#kindOfArray(value) : this.#kindOfFields({ ...value })
+  }
+
+  #kindOfFields(fields: Record<string, unknown>): Kind {
+    if (symbolKeyOf(fields) !== undefined) return 'refused'
+    let kind: Kind = 'plain'
+    let count = 0
+    for (const key in fields) {
+      if (isRefusedName(key)) return 'refused'
+      if (!this.#fits(key.length + 2)) return 'too-large'
+      const fieldKind = this.kindOf(fields[key])
+      if (isFailure(fieldKind)) return fieldKind
+      if (fieldKind === 'tagged' || isCutText(key)) kind = 'tagged'
+      count++
+    }
+    this.#steps += count
+    return count > plainFieldsMax ? 'tagged' : kind
+  }
+
+  #kindOfArray(array: readonly unknown[]): Kind {
+    const { length } = array
+    const roomBytes = this.#bytesMax - this.#sizeBytes
+    if (!this.#fits(length)) return 'too-large'
+    if (length * holeBytes > roomBytes && holesIn(array) * holeBytes > roomBytes) return 'too-large'
+    if (symbolKeyOf(array) !== undefined) return 'refused'
+    this.#steps += length
+    let kind: Kind = 'plain'
+    for (let index = 0; index < length; index++) {
+      const itemKind = this.kindOf(array[index])
+      if (isFailure(itemKind)) return itemKind
+      if (itemKind === 'tagged') kind = itemKind
+    }
+    const names = fieldNamesOfArray(array)
+    if (names.length === 0) return kind
+    met.arraysWithFields++
+    if (names.some(isRefusedInArray)) return 'refused'
+    const fields = names.map((name): unknown => Reflect.get(array, name))
+    return this.#kindOfMembers(2 * names.length, names, fields)
+  }
+
+  #kindOfMembers(count: number, ...lists: readonly Iterable<unknown>[]): Kind {
+    if (!this.#fits(count)) return 'too-large'
+    this.#steps += count
+    for (const list of lists)
+      for (const member of list) {
+        const kind = this.kindOf(member)
+        if (isFailure(kind)) return kind
+      }
+    return 'tagged'
+  }
+
+  #kindOfError(error: Error): Kind {
+    if (this.#packError === undefined || ++this.#errors <= unmeasuredErrorsMax) return 'tagged'
+    const inner = new Walk(Infinity, undefined)
+    inner.kindOf(this.#packError(error))
+    this.#steps += rememberedStepsMin
+    return this.#fits(inner.#sizeBytes - 1) ? 'tagged' : 'too-large'
+  }
+
+  #kindOfBigint(value: bigint): Kind {
+    if (BigInt.asIntN(64, value) === value || BigInt.asUintN(64, value) === value) return 'plain'
+    const digits = value.toString(16).length
+    if (digits > bigintDigitsMax) return 'refused'
+    return this.#fits(digits) ? 'tagged' : 'too-large'
   }
 }
 
-function kindOfObject(value: object, depth: number): Kind {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  if (depth >= depthMax && !isLeaf(value, prototype)) return 'refused'
-  if (prototype === Object.prototype || prototype === null)
-    return kindOfFields(value as Record<string, unknown>, depth + 1)
-  if (prototype === Array.prototype) return kindOfArray(value as readonly unknown[], depth + 1)
-  if (isBuiltIn(value, prototype) && (extraKeyOf(value) !== undefined || isViewWithMethods(value))) return 'refused'
-  if (isLeaf(value, prototype)) return 'plain'
-  if (prototype === Map.prototype) return tagging(kindOfEntries(value as ReadonlyMap<unknown, unknown>, depth + 1))
-  if (prototype === Set.prototype) return tagging(kindOfItems([...(value as ReadonlySet<unknown>)], depth + 1))
-  if (isError(value) || prototype === ArrayBuffer.prototype || isTypedArray(value)) return 'tagged'
-  if (isUrl(value) || isRegExp(value) || temporalTypeOf(value) !== undefined) return 'tagged'
-  if (registeredClassOf(value) !== undefined) return 'tagged'
-  if (!isBareInstance(value)) return 'refused'
-  met.bareInstances++
-  return Array.isArray(value) ? kindOfArray(value, depth + 1) : kindOfFields({ ...value }, depth + 1)
+function isFailure(kind: Kind): boolean {
+  return kind === 'refused' || kind === 'too-large'
+}
+
+/** For an object that is sent as its bytes or its text; otherwise 0. */
+function leastBytesOf(value: object): number {
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
+  if (isUrl(value)) return value.href.length
+  return isRegExp(value) ? value.source.length : 0
 }
 
 /** Whether it is sent without any fields of its own. */
@@ -128,58 +289,6 @@ function isLeaf(value: object, prototype: unknown): boolean {
   return value instanceof Uint8Array || prototype === Date.prototype
 }
 
-function kindOfFields(fields: Record<string, unknown>, depth: number): Kind {
-  if (symbolKeyOf(fields) !== undefined) return 'refused'
-  let kind: Kind = 'plain'
-  let count = 0
-  for (const key in fields) {
-    const value = fields[key]
-    const isShortText = typeof value === 'string' && value.length <= keptCharactersMax
-    const fieldKind = isRefusedName(key) ? 'refused' : isShortText ? 'plain' : kindOf(value, depth)
-    if (fieldKind === 'refused') return fieldKind
-    if (fieldKind === 'tagged' || isCutText(key)) kind = 'tagged'
-    count++
-  }
-  return count > plainFieldsMax ? 'tagged' : kind
-}
-
-function kindOfArray(array: readonly unknown[], depth: number): Kind {
-  const kind = kindOfItems(array, depth)
-  if (kind === 'refused' || symbolKeyOf(array) !== undefined) return 'refused'
-  const names = fieldNamesOfArray(array)
-  if (names.length === 0) return kind
-  met.arraysWithFields++
-  const isRefused = (name: string): boolean =>
-    isRefusedInArray(name) || kindOf(Reflect.get(array, name), depth) === 'refused'
-  return names.some(isRefused) ? 'refused' : 'tagged'
-}
-
-function kindOfItems(items: readonly unknown[], depth: number): Kind {
-  let kind: Kind = 'plain'
-  for (let index = 0; index < items.length; index++) {
-    const itemKind = kindOf(items[index], depth)
-    if (itemKind === 'refused') return itemKind
-    if (itemKind === 'tagged') kind = itemKind
-  }
-  return kind
-}
-
-function kindOfEntries(map: ReadonlyMap<unknown, unknown>, depth: number): Kind {
-  for (const [key, value] of map) {
-    if (kindOf(key, depth) === 'refused' || kindOf(value, depth) === 'refused') return 'refused'
-  }
-  return 'tagged'
-}
-
-function kindOfBigint(value: bigint): Kind {
-  if (BigInt.asIntN(64, value) === value || BigInt.asUintN(64, value) === value) return 'plain'
-  return value.toString(16).length <= bigintDigitsMax ? 'tagged' : 'refused'
-}
-
-function tagging(kind: Kind): Kind {
-  return kind === 'plain' ? 'tagged' : kind
-}
-
 export function isTypedArray(value: object): value is InstanceType<(typeof typedArrayClasses)[number]> {
   return ArrayBuffer.isView(value) && typedArrayClasses.some((typedArray) => value instanceof typedArray)
 }
@@ -190,18 +299,26 @@ export interface Culprit {
 }
 
 /** Finds the first part of a refused value that is itself at fault. Undefined if everything in it can be sent. */
-export function findCulprit(value: unknown, path: string, depth: number): Culprit | undefined {
-  if (kindOf(value, depth) !== 'refused') return undefined
-  if (typeof value !== 'object' || value === null) return { path, reason: reasonOf(value) }
-  if (depth >= depthMax)
-    return { path: shortened(path), reason: `it is nested more than ${depthMax} levels deep, or contains itself` }
-  for (const [step, part] of partsOf(value)) {
+export function findCulprit(value: unknown, path: string, ancestors: readonly object[] = []): Culprit | undefined {
+  if (typeof value !== 'object' || value === null)
+    return kindOf(value) === 'refused' ? { path, reason: reasonOf(value) } : undefined
+  if (ancestors.includes(value)) return { path, reason: 'it contains itself' }
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (ancestors.length >= depthMax && !isLeaf(value, prototype))
+    return { path: abridged(path, 80), reason: `it is nested more than ${depthMax} levels deep` }
+  const parts = partsOf(value, prototype)
+  if (parts === undefined)
+    return kindOf(value) === 'refused' ? { path, reason: lostFieldIn(value) ?? reasonOf(value) } : undefined
+  const lostField = lostFieldIn(value)
+  if (lostField !== undefined) return { path, reason: lostField }
+  const inside = [...ancestors, value]
+  for (const [step, part] of parts) {
     if (step.startsWith('.') && isRefusedName(step.slice(1)))
       return { path: path + step, reason: 'no field may have this name' }
-    const culprit = findCulprit(part, path + step, depth + 1)
+    const culprit = findCulprit(part, path + step, inside)
     if (culprit !== undefined) return culprit
   }
-  return { path, reason: lostFieldIn(value) ?? reasonOf(value) }
+  return undefined
 }
 
 /** Says which field of the object itself cannot be sent, whatever its value. */
@@ -218,22 +335,34 @@ export function lostFieldIn(value: object): string | undefined {
   return symbol === undefined ? undefined : `it has a field with the key ${String(symbol)}, which would be lost`
 }
 
-function* partsOf(value: object): Generator<readonly [string, unknown]> {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype === Array.prototype || (Array.isArray(value) && isBareInstance(value))) {
-    for (const [index, item] of Array.from(value as readonly unknown[]).entries()) yield [`[${index}]`, item]
-    for (const name of fieldNamesOfArray(value as readonly unknown[])) yield [`.${name}`, Reflect.get(value, name)]
-  } else if (prototype === Set.prototype) {
-    for (const item of value as ReadonlySet<unknown>) yield ['.values()', item]
-  } else if (prototype === Map.prototype) {
-    for (const [key, item] of value as ReadonlyMap<unknown, unknown>) {
-      yield ['.keys()', key]
-      yield [typeof key === 'string' ? `.get(${JSON.stringify(key)})` : '.values()', item]
-    }
-  } else if (prototype === Object.prototype || prototype === null || isBareInstance(value)) {
-    for (const [key, item] of Object.entries(value))
-      yield [/^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`, item]
-  }
+type Parts = Iterable<readonly [step: string, part: unknown]>
+
+/** In the order of the walk, so that the search reads nothing that was not measured. Undefined for an object without parts. */
+function partsOf(value: object, prototype: unknown): Parts | undefined {
+  if (prototype === Set.prototype) return namedAlike('.values()', value as ReadonlySet<unknown>)
+  if (prototype === Map.prototype) return partsOfMap(value as ReadonlyMap<unknown, unknown>)
+  const isData = prototype === Object.prototype || prototype === Array.prototype || prototype === null
+  if (!isData && (isBuiltIn(value, prototype) || !isBareInstance(value))) return undefined
+  return Array.isArray(value) ? partsOfArray(value) : partsOfFields(value)
+}
+
+function* namedAlike(step: string, parts: Iterable<unknown>): Parts {
+  for (const part of parts) yield [step, part]
+}
+
+function* partsOfMap(map: ReadonlyMap<unknown, unknown>): Parts {
+  yield* namedAlike('.keys()', map.keys())
+  for (const [key, item] of map) yield [typeof key === 'string' ? `.get(${quoted(key)})` : '.values()', item]
+}
+
+function* partsOfArray(array: readonly unknown[]): Parts {
+  for (const [index, item] of array.entries()) yield [`[${index}]`, item]
+  for (const name of fieldNamesOfArray(array)) yield [`.${excerptOf(name)}`, Reflect.get(array, name)]
+}
+
+function* partsOfFields(fields: object): Parts {
+  for (const [key, item] of Object.entries(fields))
+    yield [/^[A-Za-z_$][\w$]*$/.test(key) ? `.${excerptOf(key)}` : `[${quoted(key)}]`, item]
 }
 
 function reasonOf(value: unknown): string {
@@ -244,8 +373,4 @@ function reasonOf(value: unknown): string {
     return 'it is a generator; only a function* streams its items'
   const prototype = Object.getPrototypeOf(value) as { readonly constructor?: { readonly name?: unknown } } | null
   return `it is an instance of ${String(prototype?.constructor?.name ?? 'a class')}`
-}
-
-function shortened(path: string): string {
-  return abridged(path, 80)
 }

@@ -352,9 +352,9 @@ function taggedThrown(thrown: unknown, room: Room): unknown {
 }
 
 function takeRoom(value: unknown, { left, depth, causes }: Room): void {
-  const size = typeof value === 'string' || Array.isArray(value) ? value.length : (bytesOfView(value) ?? 1)
+  const size = ownSizeOf(value)
   const isNested = typeof value === 'object' && value !== null
-  if (!isNested && kindOf(value, 0) === 'refused') throw new TypeError('it cannot be sent')
+  if (!isNested && kindOf(value) === 'refused') throw new TypeError('it cannot be sent')
   if (size > left.size || (isNested && depth < 0)) throw new RangeError('no room is left')
   if (isError(value)) {
     if (causes >= 0) left.errors--
@@ -363,8 +363,13 @@ function takeRoom(value: unknown, { left, depth, causes }: Room): void {
   left.size -= size
 }
 
-function bytesOfView(value: unknown): number | undefined {
-  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer ? value.byteLength : undefined
+/** Counts characters, bytes and items, without what the items hold. */
+function ownSizeOf(value: unknown): number {
+  if (typeof value === 'string' || Array.isArray(value)) return value.length
+  if (typeof value !== 'object' || value === null || isError(value)) return 1
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
+  if (value instanceof Map || value instanceof Set) return value.size + 1
+  return Object.keys(value).reduce((sum, key) => sum + key.length, 1)
 }
 
 function cut(text: string, left: Room['left']): string {

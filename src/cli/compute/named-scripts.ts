@@ -57,7 +57,11 @@ export async function namedScripts(
   }
   const path = mainPathOf(typed)
   const main = scripts.find((each) => each.path === path) ?? { path, head: '', text: '', reader: undefined }
-  return { main, others: scripts.filter((each) => each !== main), code: texts.join('\n').replaceAll(/^\s*#.*/gm, '') }
+  return {
+    main,
+    others: scripts.filter((each) => each !== main),
+    code: texts.join('\n').replaceAll(/^[ \t]*#.*/gm, ''),
+  }
 }
 
 /** Passes over interpreters, their options, and the assignments of `env`. */
@@ -75,7 +79,7 @@ function isScriptOfShell(path: string, words: readonly string[]): boolean {
 
 /** The texts of the scripts that a script names, which often read the variables in its place. */
 async function calledScripts(script: string, read: ScriptReader): Promise<string[]> {
-  const code = withTilde(script.slice(0, scriptCharactersMax)).replaceAll(/^\s*#.*/gm, '')
+  const code = withTilde(script.slice(0, scriptCharactersMax)).replaceAll(/^[ \t]*#.*/gm, '')
   const paths = new Set(
     code.split(/[\s;&|()'"]+/).filter((word) => /^[^$]+\.(?:(?:ba)?sh|py|[Rr]|jl|pl|m)$/.test(word)),
   )

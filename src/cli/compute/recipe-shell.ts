@@ -60,7 +60,8 @@ const buildVariable = 'CARDUMEN_BUILD'
 /** The MAKELEVEL of a recipe that runs locally. A call at that level comes from its `$(SHELL)`, not a nested make. */
 const levelVariable = 'CARDUMEN_BUILD_LEVEL'
 const shellPath = /(?<=^|[\s"'`=;&|(])\/[^\s"'`=;&|()]*\/cardumen-sh(?=$|[\s"'`;&|)])/g
-const startsMake = /(?:^|[;&|({\n]|\b(?:then|else|do|exec)\s)\s*(?:\w+=\S*\s+)*["']?(?:\S*\/)?g?make["']?(?:$|[\s;&|)])/
+const startsMake =
+  /(?:^|[;&|({\n]|\b(?:then|else|do|exec)\s)[^\S\n]*(?:\w+=\S*[^\S\n]+)*["']?(?:\S*\/)?g?make["']?(?:$|[\s;&|)])/
 
 /** Resolves to the exit code, when all output is written. */
 export async function runRecipe(args: readonly string[]): Promise<number> {

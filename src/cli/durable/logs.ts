@@ -2,6 +2,7 @@
 import { usageError } from '../../admin/errors.ts'
 import { checkedPath, isPath, lastName } from '../../admin/path-text.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
 import type { System } from '../../services/system.ts'
@@ -79,5 +80,5 @@ function unknown(name: string, paths: readonly string[]): CardumenError {
       ? '"cardumen service ls" lists the services, and "cardumen work runs" the runs that are kept.'
       : `For the service with this name: cardumen logs ${shellWord(meant)}`
   const code = isPath(name) ? 'name-unknown' : 'run-unknown'
-  return new CardumenError(code, `There is no run or kept service ${JSON.stringify(name)}.`, { hint })
+  return new CardumenError(code, `There is no run or kept service ${quoted(name)}.`, { hint })
 }

@@ -4,6 +4,8 @@ import { hiddenFields } from '../../admin/hiding.ts'
 import type { RunSummary } from '../../services/durable/run-types.ts'
 
 const functionsShownMax = 3
+/** Each word is compared with the text before it, which takes quadratic time. */
+const comparedCharactersMax = 1_000
 /** A mail address, or a word; a number may have separators, as in 12.50 and 127.0.0.1:80. */
 const word = /[\w.+-]+@\w[\w.-]*\w|[\p{L}\p{N}_-]+(?:(?<=\d)[.,:]\d[\w-]*)*/gu
 /** A word varies between errors if it has a digit, is a mail address, or is hexadecimal that happens to have no digit. */
@@ -38,6 +40,7 @@ export function patternOf(run: RunSummary): string | undefined {
     patterns.get(run) ??
     (hiddenFields()
       .inText(run.failure)
+      .slice(0, comparedCharactersMax)
       .replace(word, (text, at: number, whole: string) =>
         (text === run.key || variable.test(text)) && !isCode(text, whole.slice(0, at), whole.slice(at + text.length))
           ? '…'

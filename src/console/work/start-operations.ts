@@ -2,6 +2,7 @@
 import { argumentsText } from '../../admin/edited-arguments.ts'
 import { argumentsOf, declaredFunctions, startableNames, startAgain, startRun } from '../../admin/run-starts.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 import { objectOf, optional } from '../../kernel/schemas.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { idText, type ResourceFinder } from './resources.ts'
@@ -13,7 +14,7 @@ export function startOperations({ system }: ConsoleContext, resources: ResourceF
   const queueAt = async (path: string): Promise<ReturnType<typeof system.queue>> => {
     const found = await resources.at(path, ['queue'])
     if (found !== undefined) return system.queue(found.capability)
-    throw new CardumenError('name-unknown', `The console's directory has no queue ${JSON.stringify(path)}.`)
+    throw new CardumenError('name-unknown', `The console's directory has no queue ${quoted(path)}.`)
   }
   return {
     workStartable: query(objectOf({}), () => startableNames(system)),

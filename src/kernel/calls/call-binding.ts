@@ -4,7 +4,7 @@
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import { decode, encode } from '../../base/codec/codec.ts'
+import { decode, encodeWithin } from '../../base/codec/codec.ts'
 import { messageBytesMax, prioritiesCount } from '../../base/frames/cells.ts'
 import { checkCount, checkDuration, checkOneOf } from '../../base/option-checks.ts'
 import type { Capability } from '../capabilities/capability.ts'
@@ -62,12 +62,9 @@ export function encodeInput(binding: Pick<Binding, 'subject' | 'definition'>, in
   const isRaw = binding.definition.raw === true
   if (isRaw && !(input instanceof Uint8Array))
     throw new CardumenError('cannot-travel', `${binding.subject} takes a Uint8Array.`)
-  const body = isRaw ? (input as Uint8Array) : encode(input)
-  if (body.length <= bodyBytesMax) return body
-  throw new CardumenError(
-    'too-large',
-    `The argument of ${binding.subject} has ${body.length} bytes; the limit is ${bodyBytesMax}.`,
-  )
+  const body = isRaw ? (input as Uint8Array) : encodeWithin(input, bodyBytesMax)
+  if (body !== undefined && body.length <= bodyBytesMax) return body
+  throw new CardumenError('too-large', `The argument of ${binding.subject} is over the limit of ${bodyBytesMax} bytes.`)
 }
 
 /** @throws CardumenError `output-refused` if the bytes cannot be decoded, which only a faulty server causes. */

@@ -15,7 +15,7 @@ import { CardumenError, isCardumenError, restated } from '../../base/cardumen-er
 import type { Address, Port } from '../../base/identifiers.ts'
 import { fieldOf, isInstance, isThenable } from '../../base/thrown.ts'
 import type { Call, Outcome } from '../../protocols/rpc/messages.ts'
-import { decode, encode } from '../../base/codec/codec.ts'
+import { decode, encodeWithin } from '../../base/codec/codec.ts'
 import { type Refusals, RefusedCapability } from '../capabilities/refusals.ts'
 import { checked, type Refusal, refused } from '../../base/schema-check.ts'
 import type { ClosingTime } from '../closing-time.ts'
@@ -432,9 +432,9 @@ class UnfitResult extends Error {
 /** @throws UnfitResult */
 function encodeResult(definition: OperationDefinition, value: unknown): Uint8Array {
   try {
-    const body = definition.raw === true ? rawResult(value) : encode(value)
-    if (body.length <= bodyBytesMax) return body
-    throw new CardumenError('too-large', `The result has ${body.length} bytes; the limit is ${bodyBytesMax}.`)
+    const body = definition.raw === true ? rawResult(value) : encodeWithin(value, bodyBytesMax)
+    if (body !== undefined && body.length <= bodyBytesMax) return body
+    throw new CardumenError('too-large', `The result is over the limit of ${bodyBytesMax} bytes.`)
   } catch (error) {
     throw isCardumenError(error) ? new UnfitResult(error) : error
   }

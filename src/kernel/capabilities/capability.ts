@@ -14,6 +14,7 @@ import { checkOptionNames, checkMagnitude } from '../../base/option-checks.ts'
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 import { crc32 } from '../../base/crc32.ts'
 import { type Port, port } from '../../base/identifiers.ts'
 import { registerClass } from '../../base/codec/codec.ts'
@@ -37,7 +38,6 @@ const textStart = 'cap:'
 const checksumBytes = 4
 const restrictionKeys: readonly (keyof Restriction)[] = ['rights', 'operations', 'expiresAtMs', 'holder']
 /** Limit for an invalid value that is quoted in an error message. */
-const shownCharactersMax = 80
 /** Tells the constructor that the bytes were already checked. */
 const wellFormed = Symbol('well-formed')
 /**
@@ -335,7 +335,7 @@ function withCaveat(bytes: Uint8Array, caveat: Caveat): Uint8Array {
 function checkedNames(names: unknown): readonly string[] {
   const wrong = Array.isArray(names) ? names.find((name) => !isOperationName(name)) : undefined
   if (Array.isArray(names) && names.length > 0 && wrong === undefined) return [...new Set<string>(names)].sort()
-  const what = typeof wrong === 'string' ? `; ${JSON.stringify(wrong.slice(0, shownCharactersMax))} is not one` : ''
+  const what = typeof wrong === 'string' ? `; ${quoted(wrong)} is not one` : ''
   throw new CardumenError('option-invalid', `operations must be a list of one or more operation names${what}.`)
 }
 

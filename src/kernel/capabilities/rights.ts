@@ -6,6 +6,7 @@
  * it grants. Every restriction is a logical "and", so rights are never added.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 
 /** Named bits that all services share. Bits from 0x1_0000 up belong to the service. */
 export const rights = {
@@ -55,7 +56,7 @@ export function rightsText(bits: number): string {
 
 function bitOf(name: unknown): number {
   if (typeof name === 'string' && Object.hasOwn(rights, name)) return rights[name as RightName]
-  const told = typeof name === 'string' ? JSON.stringify(name.slice(0, 80)) : `A ${typeof name}`
+  const told = typeof name === 'string' ? quoted(name) : `A ${typeof name}`
   throw new CardumenError('option-invalid', `${told} is not a right; use ${Object.keys(rights).join(', ')} or all.`)
 }
 

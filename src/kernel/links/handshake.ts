@@ -13,6 +13,7 @@
 import { equalBytes } from '../../base/bytes.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
+import { quoted } from '../../base/excerpt.ts'
 
 /** The protocol versions that a member speaks. A link uses the newest that both of its members do. */
 export interface Versions {
@@ -119,7 +120,7 @@ function rangeOf({ oldest, newest }: Versions): string {
 }
 
 function shown(address: Address): string {
-  return JSON.stringify(address.slice(0, 80))
+  return quoted(address)
 }
 
 export type Role = 'dialler' | 'acceptor'

@@ -1,5 +1,6 @@
 /** Checks the shape of a user's definition. Node runs TypeScript without checking types, so a misspelt field gets this far. */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { guessFor } from '../../base/option-checks.ts'
 import { textOf } from '../../base/thrown.ts'
 import { isDistribution } from '../../simulator/faults/check-script.ts'
@@ -106,8 +107,9 @@ export const checkAlgorithm: Check = shaped(algorithmFields, ['name', 'initial',
 function is(wanted: string, isRight: (value: unknown) => boolean): Check {
   return (value, path) => {
     if (isRight(value)) return
-    const shown = typeof value === 'string' ? `"${value}"` : Array.isArray(value) ? `[${textOf(value)}]` : textOf(value)
-    throw invalid(`${path} is ${typeof value === 'function' ? 'a function' : shown}; it must be ${wanted}.`)
+    const text = excerptOf(value)
+    const shown = typeof value === 'string' ? `"${text}"` : Array.isArray(value) ? `[${text}]` : text
+    throw invalid(`${excerptOf(path)} is ${typeof value === 'function' ? 'a function' : shown}; it must be ${wanted}.`)
   }
 }
 
@@ -141,7 +143,7 @@ function shaped<Shape>(fields: Checks<Shape>, required: readonly string[] = []):
       const check = checks.get(field)
       if (check === undefined) {
         const known = [...checks.keys()]
-        throw invalid(`${path} has no field "${field}"; use ${known.join(', ')}.`, guessFor(field, known))
+        throw invalid(`${path} has no field "${excerptOf(field)}"; use ${known.join(', ')}.`, guessFor(field, known))
       }
       check(Reflect.get(value as object, field), `${path}.${field}`)
     }

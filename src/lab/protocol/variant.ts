@@ -1,5 +1,6 @@
 /** An algorithm as one run uses it: with its settings chosen, a bug planted or not, and all defaults filled in. */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { machineFaultKinds } from '../../simulator/runs/machine-run.ts'
 import type { AnyAlgorithm, Setup } from './algorithm.ts'
 
@@ -67,7 +68,7 @@ export function setupOf({ settings, bug }: Variant, members: readonly string[], 
 }
 
 function missing(algorithm: string, what: string, known: readonly string[]): CardumenError {
-  return new CardumenError('option-invalid', `"${algorithm}" has no ${what}.`, {
+  return new CardumenError('option-invalid', `"${algorithm}" has no ${excerptOf(what)}.`, {
     hint: known.length === 0 ? 'It has none.' : `Use one of: ${known.join(', ')}.`,
   })
 }

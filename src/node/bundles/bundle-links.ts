@@ -28,7 +28,7 @@ export const windowsLinks: Links = {
     if (!script.test(target)) return await copyFile(target, path)
     const way = `./${relative(dirname(path), target).replaceAll(sep, '/')}`
     const isModule =
-      extname(target).startsWith('.m') || /^\s*(?:import|export)[\s{*]/m.test(await readFile(target, 'utf8'))
+      extname(target).startsWith('.m') || /^[^\S\n\r]*(?:import|export)[\s{*]/m.test(await readFile(target, 'utf8'))
     if (isModule) await writeReexport(path, way.replace(/[%#?]/g, encodeURIComponent))
     else await writeFile(path, `module.exports = require(${JSON.stringify(way)})\n`)
   },

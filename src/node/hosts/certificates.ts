@@ -20,6 +20,7 @@ import {
 import { isIP, isIPv4 } from 'node:net'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 
 /** One certificate and its private key, both as PEM. */
 export interface Credentials {
@@ -174,7 +175,7 @@ function distinguishedName(commonName: string): Buffer {
 function alternativeName(address: string): Buffer {
   if (isIP(address) !== 0 && !address.includes('%')) return der(tag.ipAddress, Buffer.from(addressBytes(address)))
   if (/^[\w-]+(\.[\w-]+)*$/.test(address)) return der(tag.dnsName, Buffer.from(address))
-  throw new CardumenError('option-invalid', `${JSON.stringify(address)} is neither a DNS name nor an IP address.`)
+  throw new CardumenError('option-invalid', `${quoted(address)} is neither a DNS name nor an IP address.`)
 }
 
 function addressBytes(address: string): number[] {

@@ -9,6 +9,7 @@ import { hash, randomUUID } from 'node:crypto'
 import { readlinkSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 import { attempt } from '../../base/thrown.ts'
 import { ownIdentity, statOf } from '../../os/process-life.ts'
 import { hostNameVariable } from '../local/state-folder.ts'
@@ -59,7 +60,7 @@ function nameIn(variable: string): string | undefined {
   const name = process.env[variable] || undefined
   if (name === undefined || /^[a-z0-9][a-z0-9._-]{0,62}$/.test(name)) return name
   const rule = 'use letters from a to z, digits, ".", "_" and "-", at most 63, and begin with a letter or digit'
-  throw new CardumenError('name-invalid', `${variable} is ${JSON.stringify(name.slice(0, 80))}: ${rule}.`)
+  throw new CardumenError('name-invalid', `${variable} is ${quoted(name)}: ${rule}.`)
 }
 
 function givenAddress(): string | undefined {

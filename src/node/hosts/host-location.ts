@@ -5,6 +5,7 @@ import { connect, isIP, SocketAddress } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { quoted } from '../../base/excerpt.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { hostAndPort, isLoopback, parseEtcdAddress } from '../../engines/etcd/etcd-address.ts'
 import type { HostLocation } from './host-file.ts'
@@ -42,7 +43,7 @@ export function checkHostLocation({ name, site, address }: HostLocationOptions):
   for (const [option, value] of Object.entries({ name, site })) {
     if (value === undefined || /^[a-z0-9][a-z0-9._-]{0,62}$/.test(value)) continue
     const rule = 'use letters from a to z, digits, ".", "_" and "-", at most 63, and begin with a letter or digit'
-    throw new CardumenError('name-invalid', `The ${option} ${JSON.stringify(value)} is not valid: ${rule}.`, {
+    throw new CardumenError('name-invalid', `The ${option} ${quoted(value)} is not valid: ${rule}.`, {
       hint: `Choose another with --${option}.`,
     })
   }

@@ -7,12 +7,14 @@
 import { subscribe } from 'node:diagnostics_channel'
 import { format } from 'node:util'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { isTooLarge } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import type { LineCount, LogLevel, RunOutput } from '../../platform/run-output.ts'
 import { runOf, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
 
 const levels: readonly LogLevel[] = ['debug', 'log', 'info', 'warn', 'error']
+const convertedBytesMax = 16 * 1_048_576
 const captureKey: unique symbol = Symbol.for('cardumen.console')
 /** Shared by all copies of the package, so that a line is copied once. */
 const capture = ((globalThis as { [captureKey]?: { isSubscribed: boolean; isPaused: boolean } })[captureKey] ??= {
@@ -52,7 +54,7 @@ export function log(...values: readonly unknown[]): void {
   const source = currentSource()
   if (source?.output.isReplaying === true && source.body === undefined) return
   addToLog('log', values)
-  withoutCapture(() => console.log(...values))
+  withoutCapture(() => console.log(...printable(values)))
 }
 
 /** Call this before a thread executes a run. */
@@ -66,8 +68,15 @@ export function captureConsole(): void {
 export function addToLog(level: LogLevel, values: readonly unknown[], count?: LineCount): void {
   const source = capture.isPaused ? undefined : currentSource()
   if (source === undefined) return
-  const text = attempt(() => withoutCapture(() => format(...values)))
+  const text = attempt(() => withoutCapture(() => format(...printable(values))))
   if (text !== undefined) source.output.print(level, text, source.body, count)
+}
+
+/** `format` abridges what it inspects, but these placeholders convert a whole value. */
+function printable(values: readonly unknown[]): readonly unknown[] {
+  if (typeof values[0] !== 'string' || !/%[dfij]/.test(values[0])) return values
+  const isUnfit = (value: unknown): boolean => typeof value === 'object' && isTooLarge(value, convertedBytesMax)
+  return values.map((value) => (isUnfit(value) ? '[a value that is too large]' : value))
 }
 
 function withoutCapture<Result>(work: () => Result): Result {

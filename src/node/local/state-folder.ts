@@ -14,6 +14,7 @@ import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } f
 import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
 import { checkName } from '../../base/name.ts'
 import { redacted } from '../../base/safe-text.ts'
@@ -178,7 +179,7 @@ export function hasState(stateFolder: string): boolean {
   } catch (cause) {
     throw new CardumenError(
       'state-unwritable',
-      `The state folder ${stateFolder} cannot be entered: ${messageOf(cause)}`,
+      `The state folder ${excerptOf(stateFolder)} cannot be entered: ${excerptOf(messageOf(cause))}`,
       { cause },
     )
   }

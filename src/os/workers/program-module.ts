@@ -11,6 +11,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { types } from 'node:util'
 import { functionUnknown, moduleFailed } from '../../base/module-errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { fieldOf } from '../../base/thrown.ts'
 
 export type ProgramFunction = (...args: readonly unknown[]) => unknown
@@ -104,10 +105,11 @@ export function moduleUrl(module: URL | string): string {
   const name = String(module)
   if (isAbsolute(name)) return pathToFileURL(name).href
   if (URL.canParse(name)) return name
-  const way = name.startsWith('.') ? `new URL('${name}', import.meta.url)` : `import.meta.resolve('${name}')`
+  const shown = excerptOf(name)
+  const way = name.startsWith('.') ? `new URL('${shown}', import.meta.url)` : `import.meta.resolve('${shown}')`
   throw new CardumenError(
     'option-invalid',
-    `"${name}" is neither a URL nor an absolute path, so another thread cannot find the module.`,
+    `"${shown}" is neither a URL nor an absolute path, so another thread cannot find the module.`,
     { hint: `Pass ${way}.` },
   )
 }

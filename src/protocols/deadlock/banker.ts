@@ -15,6 +15,7 @@
  * timers. The state can be copied, stored and sent. No function throws: a refusal is returned with an error code.
  */
 import { literalOf } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 
 /** Units by kind, such as `{ printer: 2, scanner: 1 }`: whole numbers, 0 or more. Kinds that are not named count as 0. */
 export type Amounts = Readonly<Record<string, number>>
@@ -219,14 +220,17 @@ function giveBack({ free }: Bank, { held }: Client, amounts: readonly number[]):
 /** Checks amounts, which may come from another process or from untyped JavaScript. Without `kinds`, any kind is allowed. */
 function wrongAmounts(kinds: readonly string[] | undefined, amounts: Amounts): Refusal | undefined {
   if (typeof amounts !== 'object' || amounts === null)
-    return refused('option-invalid', `${String(amounts)} is not a valid amount: use an object such as { printer: 1 }.`)
+    return refused(
+      'option-invalid',
+      `${excerptOf(amounts)} is not a valid amount: use an object such as { printer: 1 }.`,
+    )
   for (const [kind, units] of Object.entries(amounts)) {
     if (kinds?.includes(kind) === false)
-      return refused('option-invalid', `There is no kind "${kind}"; the kinds are ${kinds.join(', ')}.`)
+      return refused('option-invalid', `There is no kind "${excerptOf(kind)}"; the kinds are ${kinds.join(', ')}.`)
     if (!Number.isSafeInteger(units) || units < 0)
       return refused(
         'option-invalid',
-        `${literalOf(units)} is not a valid number of units of "${kind}": use a whole number, 0 or more.`,
+        `${literalOf(units)} is not a valid number of units of "${excerptOf(kind)}": use a whole number, 0 or more.`,
       )
   }
   return undefined

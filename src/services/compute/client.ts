@@ -19,6 +19,7 @@ import type { CallOptions } from '../../kernel/service.ts'
 import { assert } from '../../base/assert.ts'
 import { answerOf } from '../../base/call-site.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec/codec.ts'
@@ -369,7 +370,7 @@ export class RunClient implements CallSites {
     const site = this.#sites.find(id)
     if (site !== undefined) return site
     if (id === this.#member.id) return this.#localSite()
-    throw new CardumenError('name-unknown', `No member ${id} offers to run functions and programs.`)
+    throw new CardumenError('name-unknown', `No member ${excerptOf(id)} offers to run functions and programs.`)
   }
 
   /** If the start fails, the next call tries again. */

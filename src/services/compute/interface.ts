@@ -18,6 +18,7 @@
 import { commandOf, productTagsOf } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { OpenBundle } from '../../platform/bundle-files.ts'
 import type { Execute } from '../../platform/journal.ts'
@@ -330,7 +331,7 @@ export function checkVariables(env: Readonly<Record<string, unknown>>): void {
     if (value.length > argumentCharactersMax || value.includes('\0'))
       throw new CardumenError(
         'option-invalid',
-        `The variable ${name} must have at most ${argumentCharactersMax} characters, without NUL.`,
+        `The variable ${excerptOf(name)} must have at most ${argumentCharactersMax} characters, without NUL.`,
       )
   }
 }

@@ -3,6 +3,7 @@
  * members. The world needs no mechanism for such a fault: it consists of faults of members, links and the engine.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { isName } from '../../base/name.ts'
 import { type Fault, type FaultKind, type HostFault, hostFaultKinds, type PartitionFault } from './fault.ts'
 
@@ -108,7 +109,7 @@ function grouped(names: readonly string[], groups: Grouping | undefined, what: '
     return new Map(names.map((name, index) => [name, `${what[0]}${(index % groups) + 1}`]))
   if (typeof groups !== 'object' || groups === null || !Object.values(groups).every(Array.isArray))
     throw refused(
-      `${what}s is ${JSON.stringify(groups)}, but must be a whole number from 1, or a list of names for each ${what}.`,
+      `${what}s is ${excerptOf(JSON.stringify(groups))}, but must be a whole number from 1, or a list of names for each ${what}.`,
     )
   const groupOf = (name: string): string => {
     const found = Object.keys(groups).filter((group) => groups[group]?.includes(name))

@@ -8,6 +8,7 @@
  * If the director never returns, the run fails once no event is left, or at a limit in virtual time.
  */
 import { CardumenError, isCardumenError, literalOf } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { keepStacksAside } from '../../base/error-stacks.ts'
 import { isName } from '../../base/name.ts'
 import { allFaultKinds, memberFaultKinds, needsHosts } from '../faults/check-script.ts'
@@ -39,12 +40,12 @@ export function memberScenario(options: ProductScenarioOptions, director: Direct
   if (!Number.isInteger(usual) || usual < 1 || usual > most)
     throw refused(`A simulated system has 1 to ${most} members, not ${literalOf(usual)}.`)
   if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9-]{0,63}$/.test(name))
-    throw refused(`"${String(name)}" is not a name for a simulation: use 1 to 64 characters of a-z, 0-9 and "-".`)
+    throw refused(`"${excerptOf(name)}" is not a name for a simulation: use 1 to 64 characters of a-z, 0-9 and "-".`)
   if (typeof director !== 'function') throw refused('A simulation needs a function that acts on its world.')
   if (options.faultKinds !== undefined && !Array.isArray(options.faultKinds))
     throw refused('faultKinds must be a list of fault kinds.')
   const unknown = options.faultKinds?.find((kind) => !allFaultKinds.includes(kind))
-  if (unknown !== undefined) throw refused(`There is no kind of fault "${unknown}".`)
+  if (unknown !== undefined) throw refused(`There is no kind of fault "${excerptOf(unknown)}".`)
   if (options.program !== undefined && typeof options.program !== 'function')
     throw refused('The program of a simulated member must be a function.')
   const { membersMin = 1, reaches = [] } = options
@@ -76,7 +77,7 @@ function checkedNames(names: readonly string[]): readonly string[] {
   if (!isNames || new Set(names).size < names.length)
     throw refused('The members of a simulation must be a number, or a list of names that differ.')
   const wrong = names.find((name) => !isName(name))
-  if (wrong !== undefined) throw refused(`"${wrong}" is not a name for a member.`)
+  if (wrong !== undefined) throw refused(`"${excerptOf(wrong)}" is not a name for a member.`)
   return names
 }
 

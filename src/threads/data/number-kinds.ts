@@ -5,6 +5,7 @@
  * language has no atomic operations for floats.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import type { StructViews } from './struct-views.ts'
 
 const kinds = {
@@ -40,7 +41,7 @@ export function isInteger(kind: NumberKind): kind is IntegerKind {
 }
 
 export function bytesOf(kind: NumberKind): number {
-  if (!isNumberKind(kind)) throw new CardumenError('option-invalid', `"${String(kind)}" is not a kind of number`)
+  if (!isNumberKind(kind)) throw new CardumenError('option-invalid', `"${excerptOf(kind)}" is not a kind of number`)
   return kinds[kind].bytes
 }
 

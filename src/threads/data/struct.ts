@@ -10,6 +10,7 @@
  * `row.atomic` makes such a change in one step, for integer fields. docs/guides/threads/shared-memory.md says which fields can tear.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { checkCount, checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { type Packed, pack, type Shareable } from '../sending/shareable.ts'
 import { claimMemory, HEADER_BYTES, memoryBytesMax, type Region, type Placement } from './claimed-memory.ts'
@@ -159,7 +160,7 @@ export class AtomicFields<S extends Schema> {
 
   #locate(name: string): [view: Int32Array<SharedArrayBuffer>, at: number] {
     const field = this.#layout.fields.find((each) => each.name === name)
-    if (field === undefined) throw new CardumenError('out-of-bounds', `the struct has no field "${name}"`)
+    if (field === undefined) throw new CardumenError('out-of-bounds', `the struct has no field "${excerptOf(name)}"`)
     const { of, count, offsetBytes } = field
     if (of === 'utf8' || of === 'bytes' || count !== undefined || !isInteger(of)) {
       throw new CardumenError('option-invalid', `field "${name}" has no atomic operations; only integer fields do`)

@@ -10,6 +10,7 @@
  * and the conditions.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { excerptOf } from '../../base/excerpt.ts'
 import { checkOptionNames } from '../../base/option-checks.ts'
 import { Condition } from './condition.ts'
 import { Lock } from './lock.ts'
@@ -109,7 +110,7 @@ function assertBody(name: string, body: unknown): void {
   if (what === '[object Function]' || what === '[object GeneratorFunction]') return
   throw new CardumenError(
     'option-invalid',
-    `The method "${name}" of a monitor is neither a function nor a generator.`,
+    `The method "${excerptOf(name)}" of a monitor is neither a function nor a generator.`,
     {
       hint: 'An asynchronous function would continue without the lock. Write a generator that waits with m.waitUntil().',
     },

@@ -5,7 +5,7 @@
  * Both run with their owner's rights. They have no version suffix, so an upgrade keeps their grants.
  */
 import { depthMax } from '../../../base/codec/sendable.ts'
-import { excerptCharactersMax } from '../../../base/text.ts'
+import { excerptCharactersMax } from '../../../base/excerpt.ts'
 import { sqlPartitionPrefix } from '../../../platform/staging.ts'
 import { asOwner, callerSql } from '../system/commit-order-sql.ts'
 import { clockMsSql } from '../system/settings-sql.ts'

@@ -1,6 +1,7 @@
 /** Packs modules with their imports, stores them as large values, and fetches them on the hosts that run them. */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { excerptOf } from '../../../base/excerpt.ts'
 import type { Instant } from '../../../base/identifiers.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
@@ -139,9 +140,16 @@ export class Bundles {
   }
 }
 
+/** An obstacle names a file or two. */
+const obstacleCharactersMax = 1_000
+
 function cannotStore(obstacle: string): CardumenError {
-  return new CardumenError('module-differs', `The module cannot be stored with its imports: ${obstacle}`, {
-    executed: 'no',
-    hint: "A service runs from a stored copy, even on one machine, so its files must exist, and each import needs a literal, relative name. To choose among files, list them: { a: () => import('./a.ts') }.",
-  })
+  return new CardumenError(
+    'module-differs',
+    `The module cannot be stored with its imports: ${excerptOf(obstacle, obstacleCharactersMax)}`,
+    {
+      executed: 'no',
+      hint: "A service runs from a stored copy, even on one machine, so its files must exist, and each import needs a literal, relative name. To choose among files, list them: { a: () => import('./a.ts') }.",
+    },
+  )
 }

@@ -1,6 +1,6 @@
 /** The service of a group member, and how callers choose a member. All of it uses ordinary calls. */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { decode, encodeWithin } from '../../../base/codec/codec.ts'
 import { checkOneOf, checkOptionNames, checkWait } from '../../../base/option-checks.ts'
 import { isTemporary } from '../../../base/temporary-errors.ts'
 import type { Member } from '../../../kernel/member.ts'
@@ -25,9 +25,9 @@ export const GroupMemberService = defineService('group', {
 
 /** @throws CardumenError `cannot-travel`, `too-large`. */
 export function encodeSent(message: unknown): Uint8Array {
-  const bytes = encode(message)
-  if (bytes.length <= groupMessageBytesMax) return bytes
-  throw new CardumenError('too-large', `The message has ${bytes.length} bytes; a group takes ${groupMessageBytesMax}.`)
+  const bytes = encodeWithin(message, groupMessageBytesMax)
+  if (bytes !== undefined) return bytes
+  throw new CardumenError('too-large', `The message is too large; a group takes ${groupMessageBytesMax} bytes.`)
 }
 
 export function checkWaitOptions(subject: string, options: GroupWaitOptions, others: readonly string[] = []): void {

@@ -5,7 +5,7 @@
  */
 import { concatBytes } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { decode, encodeWithin } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -74,9 +74,8 @@ export async function fetchState(
 
 async function snapshotOf(getState: () => unknown): Promise<Snapshot> {
   try {
-    const bytes = encode(await getState())
-    if (bytes.length <= groupStateBytesMax) return bytes
-    return new CardumenError('too-large', `The state has ${bytes.length} bytes; the limit is ${groupStateBytesMax}.`)
+    const bytes = encodeWithin(await getState(), groupStateBytesMax)
+    return bytes ?? new CardumenError('too-large', `The state is over the limit of ${groupStateBytesMax} bytes.`)
   } catch (cause) {
     return new CardumenError('handler-failed', `getState of the oldest member failed: ${messageOf(cause)}`, { cause })
   }

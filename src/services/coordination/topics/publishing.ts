@@ -1,7 +1,7 @@
 /** What members and thin clients share of `publish`: its checks and bounds, and the form of a message that is staged. */
 import { accepted, type KnownSchema, knownSchema } from '../../../base/accepted-values.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
-import { encode } from '../../../base/codec/codec.ts'
+import { encodeWithin } from '../../../base/codec/codec.ts'
 import { checkOptionNames, checkWait } from '../../../base/option-checks.ts'
 import { checkText } from '../../../store/engine-request.ts'
 import type { StagedWrite } from '../../../store/staged-rows.ts'
@@ -60,7 +60,7 @@ export function outgoingOf(topic: Topic, message: unknown, options: PublishOptio
   if (key !== undefined) checkText('The key of a message', key, keyCharactersMax)
   if (id !== undefined) checkText('The id of a message', id, keyCharactersMax)
   const subject = `publish(${topic.name})`
-  const given = withinLimit(encode(message), messageBytesMax, `${subject}: the message`)
+  const given = withinLimit(encodeWithin(message, messageBytesMax), messageBytesMax, `${subject}: the message`)
   const limited = (value: Uint8Array): Uint8Array =>
     withinLimit(value, storedBytesMax, `${subject}: the message with the output of its schema`)
   const value = accepted(knownSchemaOf(topic), given, { code: 'input-refused', executed: 'no', subject })
@@ -74,9 +74,9 @@ export function outgoingOf(topic: Topic, message: unknown, options: PublishOptio
   }
 }
 
-function withinLimit(value: Uint8Array, bytesMax: number, subject: string): Uint8Array {
-  if (value.length <= bytesMax) return value
-  throw new CardumenError('too-large', `${subject} has ${value.length} bytes; the limit is ${bytesMax}.`, {
+function withinLimit(value: Uint8Array | undefined, bytesMax: number, subject: string): Uint8Array {
+  if (value !== undefined && value.length <= bytesMax) return value
+  throw new CardumenError('too-large', `${subject} is over the limit of ${bytesMax} bytes.`, {
     hint: 'Store the data elsewhere, and publish a reference to it.',
   })
 }

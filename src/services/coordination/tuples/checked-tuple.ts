@@ -1,13 +1,17 @@
 /** Checks tuples. A space stores what the writer's schema returns, and each reader checks that with its own schema. */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { restated } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { decode, encode, isTooLarge } from '../../../base/codec/codec.ts'
 import { isSameValue } from '../../../base/codec/same-value.ts'
 import { isConvertedAgain, withoutDroppedFields } from '../../../base/repeated-conversion.ts'
 import { checked, refused } from '../../../base/schema-check.ts'
+import { tupleBytesMax } from './rows.ts'
+import { CardumenError } from '../../../base/cardumen-error.ts'
 
 /** A schema that adds the time gives another result whenever the clock ticks between two checks. */
 const trialsMax = 4
+/** A schema may drop a part of a tuple, but is not asked to walk more than this. */
+const uncheckedBytesMax = 16 * 1_048_576
 
 /** @throws CardumenError `input-refused`. */
 export async function validated(schema: StandardSchemaV1, value: unknown, subject: string): Promise<unknown> {
@@ -20,6 +24,8 @@ export async function validated(schema: StandardSchemaV1, value: unknown, subjec
  * @throws CardumenError `input-refused`, `cannot-travel`.
  */
 export async function tupleToStore(schema: StandardSchemaV1, input: unknown, subject: string): Promise<unknown> {
+  if (isTooLarge(input, uncheckedBytesMax))
+    throw new CardumenError('too-large', `The tuple is over the limit of ${tupleBytesMax} bytes.`)
   // A schema may change its argument in place, so copies are compared.
   const check = async (value: unknown): Promise<{ tuple: unknown; copy: unknown }> => {
     const tuple = await validated(schema, value, subject)

@@ -22,7 +22,7 @@ import { encodeRow } from '../../../store/row-formats.ts'
 export const spacesPrefix = 'tuple/'
 /** With `resultsMax`, this keeps `done` within one transaction. */
 const fieldsMax = 16
-const tupleBytesMax = 65_536
+export const tupleBytesMax = 65_536
 const namesPerPage = 32
 const termBytes = 16
 const backoffMsMin = 100

@@ -91,7 +91,7 @@ describe('a change', () => {
     ['state-refused', /\/box after box.change .* sum: /, ({ state }) => (state.sum = -1)],
     ['cannot-travel', /state of .*\$\.data/, ({ state }) => void (state.data = sum)],
     ['cannot-travel', /result of/, () => sum],
-    ['too-large', /limit is 16777216/, ({ state }) => void (state.data = new Uint8Array(100_000_000))],
+    ['too-large', /limit of 16777216/, ({ state }) => void (state.data = new Uint8Array(100_000_000))],
   ]
   for (const [code, message, fail] of failures)
     it(`leaves no trace when it fails with ${code}: ${message.source}`, code === 'too-large' ? slow : {}, () =>

@@ -1,7 +1,7 @@
 /** Checks and copies the state of an object. Between calls it exists as bytes, which no handler can reach. */
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, type Executed, isCardumenError, restated } from '../../../base/cardumen-error.ts'
-import { decode, encode } from '../../../base/codec/codec.ts'
+import { decode, encodeWithin } from '../../../base/codec/codec.ts'
 import { isConvertedAgain } from '../../../base/repeated-conversion.ts'
 import { checked, refused } from '../../../base/schema-check.ts'
 import { attempt } from '../../../base/thrown.ts'
@@ -9,6 +9,8 @@ import type { ObjectService } from '../../../kernel/service.ts'
 
 /** The limit applies to a result too. Each change decodes and encodes the whole state on the main thread. */
 const stateBytesMax = 16 * 1_048_576
+/** A schema may drop a part of a state, but is not asked to walk more than this. */
+const uncheckedBytesMax = 2 * stateBytesMax
 /** The services whose schema has no default of its own. Finding that out costs an error with its stack. */
 const withFieldDefaults = new WeakSet<ObjectService>()
 
@@ -31,7 +33,8 @@ export function encodeState({ objects }: ObjectService, state: unknown, subject:
  */
 export function encodeToStore(service: ObjectService, state: unknown, subject: string, executed: Executed): Encoding {
   // A schema may change its argument in place, or strip what cannot be encoded.
-  const before = attempt(() => encode(state))
+  const before = attempt(() => encodeWithin(state, uncheckedBytesMax) ?? 'too-large')
+  if (before === 'too-large') throw tooLarge(`The state of ${subject}`, executed)
   const given = (): unknown => (before === undefined ? state : copyOfState(before))
   const check = (value: unknown, next: (bytes: Uint8Array) => Encoding): Encoding => {
     const bytes = encodeState(service, value, subject, executed)
@@ -52,17 +55,23 @@ export function encodeToStore(service: ObjectService, state: unknown, subject: s
 }
 
 export function encodeBounded(value: unknown, what: string, executed: Executed): Uint8Array {
+  let bytes: Uint8Array | undefined
   try {
-    const bytes = encode(value)
-    if (bytes.length <= stateBytesMax) return bytes
-    throw new CardumenError('too-large', `it has ${bytes.length} bytes, and the limit is ${stateBytesMax}.`, {
-      hint: 'Spread the data over several objects, or keep it in a file and store its name.',
-    })
+    bytes = encodeWithin(value, stateBytesMax)
   } catch (error) {
     throw isCardumenError(error)
       ? restated(error, { message: `${what} was refused: ${error.message}`, executed })
       : error
   }
+  if (bytes === undefined) throw tooLarge(what, executed)
+  return bytes
+}
+
+function tooLarge(what: string, executed: Executed): CardumenError {
+  return new CardumenError('too-large', `${what} was refused: it is over the limit of ${stateBytesMax} bytes.`, {
+    executed,
+    hint: 'Spread the data over several objects, or keep it in a file and store its name.',
+  })
 }
 
 /** The schema's default, or that of each of its fields. */

@@ -8,7 +8,7 @@
  * Such errors also hold the request, with its credentials. Credentials are redacted in all fields that the codec would
  * not have carried whole. Plain data that a program has attached is left unchanged.
  */
-import { encode } from '../../../base/codec/codec.ts'
+import { encode, isTooLarge } from '../../../base/codec/codec.ts'
 import { isRefusedName } from '../../../base/codec/sendable.ts'
 import { errorClasses, isCarried } from '../../../base/codec/tagged.ts'
 import { attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf } from '../../../base/thrown.ts'
@@ -104,11 +104,22 @@ class Copier {
     if (classes.length === 0) return this.#fields(part, {}, fieldNamesOf(value))
     const isHeaders = /headers$/i.test(part.key) && typeof fieldOf(value, 'get') === 'function'
     if (isHeaders && part.zone !== 'whole') return this.#headers(part, value)
-    if (isCarried(value)) return this.#fits(encode(value).length) ? value : undefined
+    if (this.#mayTake(value)) return this.#fits(encode(value).length) ? value : undefined
     if (ArrayBuffer.isView(value)) return undefined
-    if (value instanceof Set) return this.#copy({ ...part, value: new Set([...value].filter(isCarried)) })
-    if (value instanceof Map) return this.#copy({ ...part, value: new Map([...value].filter(isCarried)) })
+    if (value instanceof Set || value instanceof Map) return this.#collection(value)
     return this.#instance(part, value, classes)
+  }
+
+  /** Keeps the first entries that can be carried. */
+  #collection(whole: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>): object {
+    const entries: unknown[] = []
+    for (const entry of whole) {
+      // An entry that is left out costs room too, since it takes time.
+      const isKept = this.#mayTake(entry)
+      if (!this.#fits(isKept ? encode(entry).length : smallSizeMax)) break
+      if (isKept) entries.push(entry)
+    }
+    return whole instanceof Set ? new Set(entries) : new Map(entries as [unknown, unknown][])
   }
 
   #text({ key, zone }: Part, text: string): string {
@@ -201,6 +212,11 @@ class Copier {
     const { level, instances } = parent
     const part = { value, key, into, parent, level: level + 1, instances, zone: zoneOf(parent, key) }
     this.#queues.find(({ limit }) => size <= limit)?.parts.push(part)
+  }
+
+  /** Measures first, since `isCarried` copies the value. */
+  #mayTake(value: unknown): boolean {
+    return !isTooLarge(value, Math.max(smallSizeMax * 2, sizeMax - this.#size)) && isCarried(value)
   }
 
   #fits(size: number): boolean {

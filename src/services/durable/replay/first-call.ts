@@ -2,7 +2,7 @@
  * Calls the function of a run that has no records. Most jobs only return a result, which costs less than a
  * replayer does. So the job gets one only when it uses `step`, throws, times out, or is sent a message.
  */
-import { encode } from '../../../base/codec/codec.ts'
+import { encodeWithin } from '../../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
 import { attempt } from '../../../base/thrown.ts'
 import type { ToReplayer } from '../../../platform/execution-messages.ts'
@@ -163,9 +163,10 @@ class FirstCall implements ThreadExecution {
   #conclude(): void {
     if (this.#isEnded || this.#replayer !== undefined) return
     const returned = this.#returned as Returned
-    const value = 'result' in returned ? attempt(() => encode(returned.result)) : undefined
+    const value =
+      'result' in returned ? attempt(() => encodeWithin(returned.result, this.#history.valueBytesMax)) : undefined
     const mayGetLateStep = (this.#activities?.open().length ?? 0) > 0 && hasDeclaredSteps(this.#called)
-    if (value === undefined || value.length > this.#history.valueBytesMax || mayGetLateStep) {
+    if (value === undefined || mayGetLateStep) {
       this.#needReplayer()
       return
     }

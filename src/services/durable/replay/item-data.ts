@@ -11,10 +11,12 @@ import { fieldsOf, hasToJson, isContainer, isLive, mapParts } from './result-cop
 
 const levelsMax = 32
 const objectsMax = 100_000
+const arrayItemsMax = 10_000_000
 
 export function dataOfItem(item: unknown): unknown {
   const ancestors = new Set<object>()
   let count = 0
+  let itemCount = 0
 
   const dataOf = (value: unknown, isInInstance: boolean): unknown => {
     if (typeof value === 'function') return value.name
@@ -29,9 +31,12 @@ export function dataOfItem(item: unknown): unknown {
 
   const dataOfObject = (value: object, isInInstance: boolean): unknown => {
     // Stored hashes cover only the items of an array.
-    if (Array.isArray(value)) return Array.from(value, (part) => dataOf(part, isInInstance))
+    if (Array.isArray(value)) {
+      itemCount += value.length
+      return itemCount > arrayItemsMax ? undefined : Array.from(value, (part) => dataOf(part, isInInstance))
+    }
     if (isContainer(value) || isBareInstance(value)) return mapParts(value, (part) => dataOf(part, isInInstance))
-    if (kindOf(value, 0) !== 'refused') return value
+    if (kindOf(value) !== 'refused') return value
     if (isLive(value)) return undefined
     if (hasToJson(value)) return dataOf(value.toJSON(), true)
     if (isInInstance) return undefined

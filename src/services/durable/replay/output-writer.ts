@@ -6,7 +6,7 @@
  * again, and the event is dropped with the step's own.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
-import { encode } from '../../../base/codec/codec.ts'
+import { encode, encodeWithin } from '../../../base/codec/codec.ts'
 import { withColours, withoutSequences } from '../../../base/colours.ts'
 import { weightOf } from '../../../base/counted-lines.ts'
 import { redacted } from '../../../base/safe-text.ts'
@@ -149,8 +149,10 @@ export class OutputWriter implements RunOutput {
     this.#heldReport?.cancel()
     this.#heldReport = undefined
     this.#reportedAtMs = this.#context.clock.now()
-    let value = tried(() => encode(progress)) ?? encode('[a value that cannot be sent]')
-    if (value.length > progressBytesMax) value = encode(`[${value.length} bytes; the limit is ${progressBytesMax}]`)
+    const tooLarge = `[a value over the limit of ${progressBytesMax} bytes]`
+    const value =
+      tried(() => encodeWithin(progress, progressBytesMax) ?? encode(tooLarge)) ??
+      encode('[a value that cannot be sent]')
     this.#send({ kind: 'progress', value }, true)
   }
 
@@ -186,17 +188,17 @@ export class OutputWriter implements RunOutput {
 }
 
 function encodedEvent(value: unknown): Uint8Array {
-  let bytes: Uint8Array
+  let bytes: Uint8Array | undefined
   try {
-    bytes = encode(value)
+    bytes = encodeWithin(value, eventBytesMax)
   } catch (error) {
     const code = isCardumenError(error) ? error.code : 'cannot-travel'
     throw new CardumenError(code, `emit: ${messageOf(error).replace(/^\$/, 'value')}`)
   }
-  if (bytes.length <= eventBytesMax) return bytes
+  if (bytes !== undefined) return bytes
   throw new CardumenError(
     'too-large',
-    `emit: ${bytes.length} bytes are over the limit of ${eventBytesMax} for an event. Store the data elsewhere and emit its name.`,
+    `emit: the value is over the limit of ${eventBytesMax} bytes for an event. Store the data elsewhere and emit its name.`,
   )
 }
 

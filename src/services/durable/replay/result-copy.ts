@@ -1,10 +1,13 @@
 /** Turns a result that the codec refuses into plain data, and that data back into a result. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { isBareInstance } from '../../../base/codec/bare-instances.ts'
+import { isTooLarge } from '../../../base/codec/codec.ts'
 import { fieldNamesOfArray } from '../../../base/codec/extra-fields.ts'
 import {
   depthMax,
   findCulprit,
+  holeBytes,
+  holesIn,
   isRefusedInArray,
   isRefusedName,
   kindOf,
@@ -17,6 +20,8 @@ import { defineField } from './error-copy.ts'
 const levelsMax = depthMax / 2 - 2
 /** Once a result is known to be incomplete, this bounds the walk through whatever a library's object refers to. */
 const salvagedObjectsMax = 200_000
+/** A part with this many values is copied only once, however often it occurs. */
+const sharedValuesMin = 32
 const formKey = 'cardumen.form'
 
 type ResultClass = abstract new (...args: never[]) => unknown
@@ -49,28 +54,39 @@ export class ResultCopy {
   /** Describes the first part that does not come back as it should. */
   problem: string | undefined
   hasWrappers = false
+  /** Whether the holes of its arrays alone would exceed the limit of size. */
+  hasTooManyHoles = false
   readonly #classes: ResultClasses
   readonly #usesWrappers: boolean
   readonly #ancestors = new Set<object>()
+  readonly #bytesMax: number
+  readonly #copies = new Map<object, unknown>()
   #salvagedCount = 0
+  #valueCount = 0
+  #holeCount = 0
 
   /** @param usesWrappers - false if the readers of the copy know nothing of wrappers. */
-  constructor(result: unknown, classes: ResultClasses, usesWrappers: boolean) {
+  constructor(result: unknown, classes: ResultClasses, usesWrappers: boolean, bytesMax: number) {
+    this.#bytesMax = bytesMax
     this.#classes = classes
     this.#usesWrappers = usesWrappers
     this.value = this.#copy(result, '$')
   }
 
   #copy(value: unknown, path: string): unknown {
+    const countBefore = ++this.#valueCount
     if (typeof value !== 'object' || value === null)
-      return kindOf(value, 0) === 'refused' ? this.#lose(path, reasonOf(value)) : value
+      return kindOf(value) === 'refused' ? this.#lose(path, reasonOf(value)) : value
+    if (this.#copies.has(value)) return this.#copies.get(value)
     if (this.#ancestors.has(value)) return this.#lose(path, 'it contains itself')
     if (this.#ancestors.size >= levelsMax) return this.#lose(path, 'it is nested too deep')
     if (this.problem !== undefined && ++this.#salvagedCount > salvagedObjectsMax)
       return this.#lose(path, 'the result has too many parts')
     this.#ancestors.add(value)
     try {
-      return this.#copyObject(value, path)
+      const copy = this.#copyObject(value, path)
+      if (this.#valueCount - countBefore >= sharedValuesMin) this.#copies.set(value, copy)
+      return copy
     } catch (error) {
       return this.#lose(path, `it could not be read (${messageOf(error)})`)
     } finally {
@@ -80,7 +96,7 @@ export class ResultCopy {
 
   #copyObject(value: object, path: string): unknown {
     const isData = isContainer(value) || isBareInstance(value)
-    if (!isData && kindOf(value, 0) !== 'refused') return value
+    if (!isData && kindOf(value) !== 'refused') return value
     const prototype: unknown = Object.getPrototypeOf(value)
     const listed = Object.entries(this.#classes).find(([, each]) => each.prototype === prototype)
     if (listed !== undefined && hasToJson(value)) return this.#copyJson(value.toJSON(), path, listed)
@@ -97,12 +113,21 @@ export class ResultCopy {
 
   #copyJson(json: unknown, path: string, [name, target]: readonly [string, ResultClass]): unknown {
     const value = this.#copy(json, path)
-    if (attempt(() => jsonTextOf(fromJson(target, json))) !== jsonTextOf(json))
+    const mayFit = !this.hasTooManyHoles && !isTooLarge(value, this.#bytesMax)
+    if (mayFit && attempt(() => jsonTextOf(fromJson(target, json))) !== jsonTextOf(json))
       this.#lose(path, `the class ${name} needs a static fromJSON that reverses its toJSON`)
     return this.#wrap({ [formKey]: 'json', class: name, value })
   }
 
   #copyParts(container: object, path: string): unknown {
+    if (Array.isArray(container)) {
+      const holeCount = this.#holeCount + holesIn(container)
+      if (holeCount * holeBytes > this.#bytesMax) {
+        this.hasTooManyHoles = true
+        return this.#lose(path, 'it is too large')
+      }
+      this.#holeCount = holeCount
+    }
     const refusedName = Array.isArray(container) ? undefined : Object.keys(container).find(isRefusedName)
     if (refusedName !== undefined) this.#lose(`${path}.${refusedName}`, 'no field may have this name')
     const lostField = lostFieldIn(container)
@@ -220,5 +245,5 @@ function jsonTextOf(value: unknown): string {
 }
 
 function reasonOf(refused: unknown): string {
-  return findCulprit(refused, '$', 0)?.reason ?? 'it changed'
+  return findCulprit(refused, '$')?.reason ?? 'it changed'
 }

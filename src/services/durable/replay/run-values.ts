@@ -5,12 +5,15 @@
  * result, the function gets an error first. An undo, a later attempt and a retry get the part that was stored.
  */
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
-import { decodeCopy, encode } from '../../../base/codec/codec.ts'
+import { isBareInstance } from '../../../base/codec/bare-instances.ts'
+import { decodeCopy, encode, encodeWithin, isTooLarge } from '../../../base/codec/codec.ts'
 import { met } from '../../../base/codec/sendable.ts'
 import { attempt, messageOf } from '../../../base/thrown.ts'
-import { asWrapper, isWrapper, lostPart, type ResultClasses, ResultCopy, revived, type Wrapper } from './result-copy.ts'
+import { asWrapper, isWrapper, lostPart, type ResultClasses, ResultCopy, revived } from './result-copy.ts'
 
 const problemLengthMax = 1_000
+/** An object with more fields is a table, and not a record with an id. */
+const keptFieldsMax = 10_000
 const cureOfStep = 'Return plain data, or list the class in the option classes of the work.'
 const cureOfRun = 'Return plain data, such as the text of a decimal. The option classes holds only for steps.'
 
@@ -30,13 +33,13 @@ export class RunValues {
 
   /** @throws CardumenError `cannot-travel` or `too-large` */
   encodeArguments(args: unknown, subject: string): Uint8Array {
-    let bytes: Uint8Array
+    let bytes: Uint8Array | undefined
     try {
-      bytes = encode(args)
+      bytes = encodeWithin(args, this.#bytesMax)
     } catch (error) {
       throw new CardumenError('cannot-travel', `${subject}: ${messageOf(error)}`, { executed: 'no' })
     }
-    if (bytes.length > this.#bytesMax) throw this.#tooLarge(bytes, subject, 'no')
+    if (bytes === undefined) throw this.#tooLarge(subject, 'no')
     return bytes
   }
 
@@ -59,47 +62,56 @@ export class RunValues {
   }
 
   #store(result: unknown, subject: () => string, executed: Executed, isOfStep: boolean): StoredResult {
+    const classes = isOfStep ? this.classes : undefined
     const instancesBefore = met.bareInstances
-    let plain = attempt(() => (isWrapper(result) ? undefined : encode(result)))
+    const plain = this.#encoded(result)
     // The codec has dropped the class of an instance, and the work may list that class.
-    if (isOfStep && this.classes !== undefined && met.bareInstances !== instancesBefore) plain = undefined
-    if (plain !== undefined && plain.length <= this.#bytesMax) return { bytes: plain }
-    const copy = new ResultCopy(result, (isOfStep ? this.classes : undefined) ?? {}, isOfStep)
-    const bytes = plain ?? attempt(() => encode(copy.hasWrappers ? asWrapper(copy.value) : copy.value))
-    if (bytes === undefined || copy.problem !== undefined) {
-      const message = `${subject()}: ${copy.problem ?? 'it could not be read.'}`.slice(0, problemLengthMax)
-      const hint = isOfStep ? cureOfStep : cureOfRun
-      return this.#incomplete(copy, new CardumenError('cannot-travel', message, { executed, hint }))
-    }
-    if (bytes.length <= this.#bytesMax) return { bytes }
-    return this.#incomplete(copy, this.#tooLarge(bytes, subject(), executed))
+    const mayLackClass = classes !== undefined && met.bareInstances !== instancesBefore
+    if (plain instanceof Uint8Array && !mayLackClass && !isWrapper(result)) return { bytes: plain }
+    const copyOf = (value: unknown): ResultCopy => new ResultCopy(value, classes ?? {}, isOfStep, this.#bytesMax)
+    if (plain === 'too-large')
+      return this.#incomplete(this.#tooLarge(subject(), executed), result, (field) => copyOf(field).value)
+    const copy = copyOf(result)
+    const bytes = this.#encoded(copy.hasWrappers ? asWrapper(copy.value) : copy.value)
+    if (bytes instanceof Uint8Array && copy.problem === undefined) return { bytes }
+    const message = `${subject()}: ${copy.problem ?? 'it could not be read.'}`.slice(0, problemLengthMax)
+    const error =
+      copy.hasTooManyHoles || (bytes === 'too-large' && copy.problem === undefined)
+        ? this.#tooLarge(subject(), executed)
+        : new CardumenError('cannot-travel', message, { executed, hint: isOfStep ? cureOfStep : cureOfRun })
+    const marked = this.#encoded({ ...asWrapper(copy.value), problem: error.message })
+    return marked instanceof Uint8Array ? { bytes: marked, error } : this.#incomplete(error, copy.value)
   }
 
-  #incomplete({ value }: ResultCopy, error: CardumenError): StoredResult {
+  #encoded(value: unknown, bytesMax = this.#bytesMax): Uint8Array | 'too-large' | 'refused' {
+    return attempt(() => encodeWithin(value, bytesMax) ?? 'too-large') ?? 'refused'
+  }
+
+  /** Keeps the small fields of a result: an undo often needs only the id beside a large document. */
+  #incomplete(error: CardumenError, result: unknown, copyOf = (field: unknown): unknown => field): StoredResult {
     const problem = error.message
-    const ifFitting = (wrapper: Wrapper): Uint8Array | undefined => {
-      const bytes = attempt(() => encode({ ...wrapper, problem }))
-      return bytes !== undefined && bytes.length <= this.#bytesMax ? bytes : undefined
-    }
-    const bytes =
-      ifFitting(asWrapper(value)) ??
-      ifFitting(this.#smallFieldsOf(value, problem)) ??
-      encode({ ...lostPart(problem), problem })
-    return { bytes, error }
-  }
-
-  /** An undo often needs only the id beside a large document. */
-  #smallFieldsOf(copy: unknown, problem: string): Wrapper {
     const lost = lostPart(problem)
-    if (isWrapper(copy) || Object(copy) !== copy || Object.getPrototypeOf(copy) !== Object.prototype) return lost
-    const fields = Object.entries(copy as object)
+    const fields = attempt(() => fieldsOfData(result)) ?? []
     const shareBytes = this.#bytesMax / fields.length / 2
-    const fits = (part: unknown): boolean => attempt(() => encode(part).length <= shareBytes) === true
-    return asWrapper(Object.fromEntries(fields.map(([name, part]) => [name, fits(part) ? part : lost])))
+    const kept = (field: unknown): unknown => {
+      const copy = isTooLarge(field, shareBytes) ? lost : copyOf(field)
+      return this.#encoded(copy, shareBytes) instanceof Uint8Array ? copy : lost
+    }
+    if (fields.length > 0 && fields.length <= keptFieldsMax) {
+      const small = Object.fromEntries(fields.map(([name, field]) => [name, kept(field)]))
+      const bytes = this.#encoded({ ...asWrapper(small), problem })
+      if (bytes instanceof Uint8Array) return { bytes, error }
+    }
+    return { bytes: encode({ ...lost, problem }), error }
   }
 
-  #tooLarge({ length }: Uint8Array, subject: string, executed: Executed): CardumenError {
-    const message = `${subject}: ${length} bytes are over the limit of ${this.#bytesMax}. Store the data elsewhere and pass its name.`
+  #tooLarge(subject: string, executed: Executed): CardumenError {
+    const message = `${subject}: it is over the limit of ${this.#bytesMax} bytes. Store the data elsewhere and pass its name.`
     return new CardumenError('too-large', message, { executed })
   }
+}
+
+function fieldsOfData(value: unknown): [string, unknown][] {
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || isWrapper(value)) return []
+  return isBareInstance(value) ? Object.entries(value) : []
 }

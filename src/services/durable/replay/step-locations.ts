@@ -3,7 +3,7 @@
  * `record-match.ts` can tell the steps of one name apart.
  */
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
-import { encode } from '../../../base/codec/codec.ts'
+import { encodeWithin } from '../../../base/codec/codec.ts'
 import { comparableForm } from '../../../base/codec/comparable-form.ts'
 import { met } from '../../../base/codec/sendable.ts'
 import { attempt } from '../../../base/thrown.ts'
@@ -14,6 +14,8 @@ import { bodySourceKey, unhashedKey, type WithSource } from './step.ts'
 
 export type Location = { -readonly [Field in keyof StepLocation]: StepLocation[Field] } & { after: string }
 
+/** A larger item has no hash. */
+const itemBytesMax = 64 * 1_048_576
 const itemFieldsMax = 16
 const fieldCharactersMax = 256
 const bytesHashedMax = 4_096
@@ -92,8 +94,11 @@ export function hashKeyOf({ name }: StepIdentity, hash: number | undefined): str
 
 function bytesOfItem(item: unknown): Uint8Array | undefined {
   const arraysBefore = met.arraysWithFields
-  const bytes = attempt(() => encode(item))
-  return bytes !== undefined && met.arraysWithFields === arraysBefore ? bytes : attempt(() => encode(dataOfItem(item)))
+  const bytes = attempt(() => encodeWithin(item, itemBytesMax) ?? 'too-large')
+  if (bytes === 'too-large') return undefined
+  return bytes !== undefined && met.arraysWithFields === arraysBefore
+    ? bytes
+    : attempt(() => encodeWithin(dataOfItem(item), itemBytesMax))
 }
 
 /** An item's value, or its first plain fields. Older entries have only this. */

@@ -4,6 +4,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { excerptOf } from '../../../base/excerpt.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
@@ -311,7 +312,7 @@ function checkName(name: unknown): void {
   if (typeof name === 'string' && name !== '' && name.length <= nameLengthMax && name.isWellFormed()) return
   throw new CardumenError(
     'name-invalid',
-    `The step name "${textOf(name).slice(0, 40)}" is not valid: use a string of 1 to ${nameLengthMax} characters.`,
+    `The step name "${excerptOf(name)}" is not valid: use a string of 1 to ${nameLengthMax} characters.`,
   )
 }
 

@@ -7,6 +7,7 @@
 import type { Cron } from 'croner'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
+import { quoted } from '../../../base/excerpt.ts'
 import { attempt, messageOf } from '../../../base/thrown.ts'
 import type { MissedInstants } from './interface.ts'
 import { ambiguityOf, numericFields, plainPattern, withoutWrapping } from './pattern.ts'
@@ -66,7 +67,7 @@ export function ambiguityIn(timing: Timing): string | undefined {
   checkTexts(timing)
   const { pattern, timeZone } = timing
   const [ofPattern, ofZone] = [ambiguityOf(pattern), zoneAmbiguityOf(timeZone)]
-  if (ofPattern !== undefined) return `The pattern ${JSON.stringify(pattern)} is ambiguous: ${ofPattern}`
+  if (ofPattern !== undefined) return `The pattern ${quoted(pattern)} is ambiguous: ${ofPattern}`
   return ofZone && `The time zone ${JSON.stringify(timeZone)} is ambiguous: ${ofZone}`
 }
 
@@ -237,7 +238,7 @@ function parse(Parser: CronClass, pattern: string): Cron {
       const split = withoutWrapping(plainPattern(pattern))
       reason = `a range must not end before it begins${split === plainPattern(pattern) ? '' : `; write "${split}"`}`
     }
-    throw new CardumenError('option-invalid', `The pattern ${JSON.stringify(pattern)} is not valid: ${reason}.`, {
+    throw new CardumenError('option-invalid', `The pattern ${quoted(pattern)} is not valid: ${reason}.`, {
       hint: 'The fields are: second (optional), minute, hour, day of the month, month, day of the week.',
     })
   }

@@ -2,6 +2,7 @@
 import { withoutAnnotation } from '../../../base/codec/annotations.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { excerptOf } from '../../../base/excerpt.ts'
 import { checkCount, checkNumber, checkOneOf, checkOptionNames, checkMagnitude } from '../../../base/option-checks.ts'
 import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesOf, pagesOf } from '../../../kernel/engine-rows.ts'
@@ -326,7 +327,7 @@ export class ScheduleClient implements Schedules {
     if (calendar(member.clock.wallMs()) === Number.POSITIVE_INFINITY)
       throw new CardumenError(
         'option-invalid',
-        `The pattern "${written}" never fires; check its day and month, and that the clocks do not skip its hour.`,
+        `The pattern "${excerptOf(written)}" never fires; check its day and month, and that the clocks do not skip its hour.`,
       )
     return { timing: plainPattern(written), written, timeZone }
   }

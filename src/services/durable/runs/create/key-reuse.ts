@@ -78,8 +78,8 @@ export function withInstance(spec: RunSpec, claim: Claim): RunSpec {
 /** @throws CardumenError `option-invalid`. */
 export function replaceablesOf({ replace, transaction }: StartOptions): readonly Replaceable[] | undefined {
   if (replace === undefined) return undefined
-  const kinds = [replace].flat()
-  if (!kinds.every((kind) => replaceables.includes(kind)))
+  const kinds: readonly Replaceable[] = Array.isArray(replace) ? replace : [replace]
+  if (!kinds.values().every((kind) => replaceables.includes(kind)))
     throw invalidOption('replace', replace, `one of ${replaceables.join(', ')}, or a list of them`)
   if (kinds.includes('any') && transaction !== undefined) throw cannotCancel('A transaction')
   return kinds.includes('any') ? replaceables : kinds

@@ -1,5 +1,6 @@
 /** Plans a start without waiting: checks its options, encodes its arguments, and generates its key if it has none. */
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { excerptOf } from '../../../../base/excerpt.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkOneOf, guessFor, unknownOptionIn, warnOnce } from '../../../../base/option-checks.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
@@ -14,6 +15,7 @@ import type { RemoteTarget } from '../../../compute/client.ts'
 import { acceptedInput, acceptedScheduleInput } from '../../replay/checked-arguments.ts'
 import type { QueueTarget, RunCallOptions, StartOptions } from '../../run-types.ts'
 import { cannotCancel, type Claim, missingKey, optionNeedingKey, replaceablesOf } from './key-reuse.ts'
+import { contentBytesMax } from '../../../contents/interface.ts'
 
 /** These options need a transaction of their own. */
 const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
@@ -112,7 +114,7 @@ export class Planner {
     const { url, functionName } = target
     const options: StartOptions & RunCallOptions = target.options
     const { onConflict = target.defaults?.run?.onConflict, signal, timeoutMs } = options
-    const input = encodeAs(`${functionName}: args`, args)
+    const input = encodeAs(`${functionName}: args`, args, contentBytesMax)
     const accepted = this.#accepted(target, input, isScheduled)
     const takesKey = !isScheduled && (options.key ?? options.debounce ?? options.throttle) === undefined
     const checked = this.#checked?.target === target ? this.#checked : this.#check(target, input, takesKey)
@@ -215,7 +217,7 @@ function checkStartOptions({ functionName, options }: RemoteTarget): void {
   if (unknown !== undefined)
     throw new CardumenError(
       'option-invalid',
-      `${functionName}: a start has no option "${unknown}"; use with({ ${optionNames.join(', ')} }).`,
+      `${functionName}: a start has no option "${excerptOf(unknown)}"; use with({ ${optionNames.join(', ')} }).`,
       { hint: guessFor(unknown, optionNames) },
     )
   const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)

@@ -6,7 +6,7 @@
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
-import { encode } from '../../../../base/codec/codec.ts'
+import { encode, encodeWithin } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { tagsMax } from '../../../../platform/job-options.ts'
@@ -64,9 +64,8 @@ export function handledKeyOf({
 /** The handler's encoded arguments. If they cannot be stored together, it gets only the text of the error, and no `args`. */
 export function handlerInputOf(error: StoredValue, run: WorkRun): Uint8Array {
   const failed: FailedRun = { ...run, state: 'failed' }
-  const whole = attempt(() => encode([errorOfFailure(error), failed]))
-  if (whole !== undefined && whole.length <= contentBytesMax) return whole
-  return encode([errorOfFailure(error, 'text'), { ...failed, args: [] }])
+  const whole = attempt(() => encodeWithin([errorOfFailure(error), failed], contentBytesMax))
+  return whole ?? encode([errorOfFailure(error, 'text'), { ...failed, args: [] }])
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Decides which runs a filter matches. Listings, searches, purges and the console all ask here. */
 import { checkInstant } from '../../../../base/option-checks.ts'
 import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts'
+import { excerptOf } from '../../../../base/excerpt.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { HiddenFields } from '../../../../base/hidden-fields.ts'
 import { redacted } from '../../../../base/safe-text.ts'
@@ -42,7 +43,7 @@ export async function criteriaOf(engine: Engine, filter: RunFilter): Promise<Cri
   for await (const row of entriesOf(engine, queueTablePrefix))
     if ([queue, `/${queue}`].includes(pathOf(row)))
       return { ...criteria, queueId: row.key.slice(queueTablePrefix.length) }
-  throw new CardumenError('name-unknown', `There is no queue "${queue}".`, {
+  throw new CardumenError('name-unknown', `There is no queue "${excerptOf(queue)}".`, {
     hint: '"cardumen work queues" lists the queues.',
   })
 }

@@ -98,7 +98,7 @@ export function idOf({ occurrence, name }: StepIdentity): string {
 
 function cursorOf(text: string | undefined): Cursor {
   if (text === undefined) return [0, 0, 0]
-  const parts = attempt(() => JSON.parse(text) as unknown)
+  const parts = attempt((): unknown => (typeof text === 'string' ? JSON.parse(text) : undefined))
   const isPart = (part: unknown, at: number): boolean =>
     at < 3 ? Number.isSafeInteger(part) && (part as number) >= 0 : typeof part === 'string'
   if (Array.isArray(parts) && parts.length >= 3 && parts.every(isPart)) return parts as unknown as Cursor

@@ -5,13 +5,14 @@ import { checkText, encodeAs } from '../../../../store/engine-request.ts'
 import type { StartMessage } from '../../run-types.ts'
 import type { PlannedStart, Planner } from '../create/planner.ts'
 import type { Message } from '../wait/spare-messages.ts'
+import { contentBytesMax } from '../../../contents/interface.ts'
 
 /** The limit for the names of steps, and for the names and keys of messages. */
 export const nameCharactersMax = 256
 
 export function messageOf(planner: Planner, { name, value, key }: StartMessage): Message {
   checkText('The name of the message', name, nameCharactersMax)
-  const message = { key: key ?? planner.drawKey(), name, bytes: encodeAs(`${name}: value`, value) }
+  const message = { key: key ?? planner.drawKey(), name, bytes: encodeAs(`${name}: value`, value, contentBytesMax) }
   checkText('The key of the message', message.key, nameCharactersMax)
   return key === undefined ? message : { ...message, isKeyChosen: true }
 }
