@@ -123,7 +123,7 @@ begin
     delete from @.run_parts where run = any(whole_ids);
     effects.version := effects.version + 1;
   end if;
-  select coalesce(array_agg((0, key, null, null, null, null, null, true)::@.run_write), '{}'),
+  select coalesce(array_agg((0, key, null, null, null, null, null, true, null)::@.run_write), '{}'),
     array_agg(mark) || array_agg(mark + ${endOffset}) || array_agg(mark + ${removalOffset})
   into unfinished.writes, unfinished.marks
   from (
