@@ -16,31 +16,43 @@ import { entriesAt } from '../kernel/engine-rows.ts'
 import { sleep } from '../kernel/sleep.ts'
 import type { Entry } from '../platform/engine.ts'
 import { type CommittedRow, isFullPage, positionMax, type Positions } from '../platform/staging.ts'
+import { BulkSurvey } from './bulk-survey.ts'
 import { HeldRows, type HeldWrite, type Hold } from './held-rows.ts'
 import { type AbsorberParts, type PlacedRow, placeRow } from './staged-appliers.ts'
 import { type AppliedPage, StagedPage } from './staged-page.ts'
 import { appliedKeyOf, epochKey } from './staged-rows.ts'
 import { isSweepDue, sweepIfDue } from './staged-sweep.ts'
 
+/** A process tries only this many rows of a bulk until it has applied some, since another may be at work on it. */
+const trialRows = 4
+/** Unrelated calls wait for a bulk of up to this many pages, since a survey would save them little. */
+const unsurveyedPagesMax = 8
 const watchMsMin = 25
 /** Counting the rows costs more in a large bulk, so each adds to the pause between two counts. */
 const watchMsPerRow = 0.005
 /** A process that watches another takes over when no row has gone for this long. */
 const stallMs = 1_000
 /** The rows of a hold are read again after this long, since a declaration or a queue's limits may have changed their partitions. */
-const holdMsMax = 60_000
+const holdMsMax = 300_000
+/** After this long a hold is tried although no caller asks for it, since another process may have applied its rows. */
+const untriedMsMax = 60_000
 
 /** The held writes that a caller is interested in. A pass tries those again, and no others. */
-export type Concern = { readonly partitions: readonly string[] } | { readonly matches: (facts: unknown) => boolean }
+export type Concern =
+  /** `mayPassBulk`: the call is likely to be unrelated to any staged row, so it is worth a survey of a large bulk. */
+  | { readonly partitions: readonly string[]; readonly mayPassBulk?: boolean }
+  | { readonly matches: (facts: unknown) => boolean }
 
 interface Caller {
   holds(): readonly Hold[]
   /** Called when its pass is over, before the next one changes anything. */
   onPassed(): void
   onFailed(error: unknown): void
+  onBulk(survey: BulkSurvey): void
 }
 
 interface Pass {
+  readonly callers: readonly Caller[]
   /** The rows after this position were committed after the pass began. `positionMax` until it has read rows. */
   last: number
   /** The heads that it has found to be held up. */
@@ -53,6 +65,8 @@ export class Absorber {
   /** The callers of the next pass. */
   #callers: Caller[] = []
   #isPassing = false
+  /** Set while the pass is in a large bulk. */
+  #survey: BulkSurvey | undefined
   /** Unset if it must be read. An old one costs only a failed commit. */
   #epoch: { readonly entry: Entry | undefined } | undefined
   #sweeping: Promise<void> | undefined
@@ -72,6 +86,9 @@ export class Absorber {
       return this.#afterPass(
         () => concern.partitions.flatMap((partition) => held.holdsIn(partition)),
         () => concern.partitions.flatMap((partition) => held.writesIn(partition)),
+        concern.mayPassBulk === true
+          ? async (survey) => ((await survey.isClear(concern.partitions)) ? [] : undefined)
+          : undefined,
       )
     const matches = ({ facts }: HeldWrite): boolean => concern.matches(facts)
     return this.#afterPass(
@@ -105,12 +122,24 @@ export class Absorber {
     }))
   }
 
-  /** A pass that is under way may have missed a row that the caller knows to be committed. So it joins the next. */
-  #afterPass<Answer>(holds: Caller['holds'], answer: () => Answer): Promise<Answer> {
-    return new Promise((resolve, reject) => {
-      this.#callers.push({ holds, onPassed: () => resolve(answer()), onFailed: reject })
-      if (!this.#isPassing) void this.#runPasses()
-    })
+  /**
+   * A pass that is under way may have missed a row that the caller knows to be committed. So it joins the next.
+   * @param answerEarly - resolves to undefined if the caller must wait for its pass after all.
+   */
+  #afterPass<Answer>(
+    holds: Caller['holds'],
+    answer: () => Answer,
+    answerEarly?: (survey: BulkSurvey) => Promise<Answer | undefined>,
+  ): Promise<Answer> {
+    const { promise, resolve, reject } = Promise.withResolvers<Answer>()
+    const onEarlyAnswer = (early: Answer | undefined): void => {
+      if (early !== undefined) resolve(early)
+    }
+    const onBulk = (survey: BulkSurvey): void => void answerEarly?.(survey).then(onEarlyAnswer)
+    this.#callers.push({ holds, onPassed: () => resolve(answer()), onFailed: reject, onBulk })
+    if (this.#survey !== undefined) onBulk(this.#survey)
+    if (!this.#isPassing) void this.#runPasses()
+    return promise
   }
 
   async #runPasses(): Promise<void> {
@@ -124,13 +153,17 @@ export class Absorber {
       } catch (error) {
         for (const caller of callers) caller.onFailed(error)
       }
+      this.#survey?.close()
+      this.#survey = undefined
     }
     this.#isPassing = false
   }
 
   async #pass(callers: readonly Caller[]): Promise<void> {
-    const { member } = this.#parts
-    const pass: Pass = { last: positionMax, tried: new Set() }
+    const { member, staging } = this.#parts
+    const pass: Pass = { callers, last: positionMax, tried: new Set() }
+    const untried = this.#held.all().filter(({ triedAtMs }) => member.clock.now() - triedAtMs >= untriedMsMax)
+    await this.#retryHolds(pass, new Set(untried.slice(0, staging.rowsPerRead)))
     do await this.#applyNewRows(pass)
     while (await this.#retryHolds(pass, new Set(callers.flatMap((caller) => caller.holds()))))
     const hasFoundRows = pass.last !== positionMax
@@ -140,21 +173,38 @@ export class Absorber {
 
   async #applyNewRows(pass: Pass): Promise<void> {
     const { member, staging } = this.#parts
-    for (;;) {
+    for (let isLeading = false; ;) {
       const { rows, epoch } = await this.#read(this.#held.gapsUpTo(pass.last))
       const last = rows.at(-1)
       if (last === undefined) return
       const isBulk = isFullPage(staging, rows)
-      if (pass.last === positionMax)
-        pass.last = Math.max(last.position, isBulk ? (await staging.extent(positionMax)).last : 0)
-      const { held, isOvertaken } = await this.#apply(rows, epoch, (row) => !this.#held.addFollower(heldWriteOf(row)))
+      if (pass.last === positionMax) pass.last = Math.max(last.position, isBulk ? await this.#measureBulk(pass) : 0)
+      const isTrial: boolean = isBulk && !isLeading
+      const { held, isOvertaken, hasFoundRecord } = await this.#apply(
+        isTrial ? rows.slice(0, trialRows) : rows,
+        epoch,
+        (row) => !this.#held.addFollower(heldWriteOf(row)),
+      )
       for (const row of held ?? []) {
         this.#held.add(heldWriteOf(row), member.clock.now())
         pass.tried.add(row.row.position)
       }
       if (held !== undefined && !isBulk) return
-      if (isOvertaken && isBulk) await this.#whileOthersApply(pass.last)
+      isLeading = !isOvertaken && !(isTrial && hasFoundRecord)
+      if (isBulk && !isLeading) await this.#whileOthersApply(pass.last)
     }
+  }
+
+  /** Resolves to the position of the last row. */
+  async #measureBulk({ callers }: Pass): Promise<number> {
+    const { staging } = this.#parts
+    const { count, last } = await staging.extent(positionMax)
+    if (count - this.#held.count > unsurveyedPagesMax * staging.rowsPerRead) {
+      const survey = new BulkSurvey(this.#parts)
+      this.#survey = survey
+      for (const caller of [...callers, ...this.#callers]) caller.onBulk(survey)
+    }
+    return last
   }
 
   /** Resolves to whether it has forgotten a hold, whose rows must then be read. */
@@ -207,7 +257,7 @@ export class Absorber {
     rows: readonly CommittedRow[],
     epoch: Entry | undefined,
     isDue: (row: PlacedRow) => boolean,
-  ): Promise<AppliedPage> {
+  ): Promise<AppliedPage & { readonly hasFoundRecord: boolean }> {
     const parts = this.#parts
     const recorded = new Set((await entriesAt(parts.member.engine, rows.map(appliedKeyOf))).map(({ key }) => key))
     const { done = [], open = [] } = Object.groupBy(rows, (row) => (recorded.has(appliedKeyOf(row)) ? 'done' : 'open'))
@@ -218,7 +268,7 @@ export class Absorber {
     this.#lastWarning = page.warning ?? this.#lastWarning
     const ids = [...done, ...page.applied.map(({ row }) => row)].map(({ id }) => id)
     if (ids.length > 0) await parts.staging.remove(ids)
-    return page
+    return { ...page, hasFoundRecord: done.length > 0 }
   }
 
   /** Resolves when the rows up to `last` are gone, or no longer become fewer. */

@@ -8,7 +8,13 @@ import type { CommittedRow, Staging } from '../platform/staging.ts'
 import type { Participant } from './participant.ts'
 import { type StagedWrite, writeOf } from './staged-rows.ts'
 
-export type Writer = Pick<Engine, 'transact'>
+export interface Writer extends Pick<Engine, 'transact'> {
+  /**
+   * Throws if another process may have applied the writes. Otherwise nothing that was read before the call is the effect of a
+   * later write, so an applier may remove it under a condition of its own.
+   */
+  checkUnapplied(this: void): Promise<void>
+}
 
 export interface Placement {
   /** The write also follows the earlier ones of these partitions, but reads nothing that they write. */

@@ -10,6 +10,7 @@ import type { ErrorCode } from '../base/error-codes.ts'
 import { isTemporary } from '../base/temporary-errors.ts'
 import { messageOf } from '../base/thrown.ts'
 import type { Condition, Entry, Operation, Transaction, TransactionResult } from '../platform/engine.ts'
+import type { StagedRow } from '../platform/staging.ts'
 import { MergedTransaction } from './merged-transaction.ts'
 import { encodeRow } from './row-formats.ts'
 import type { AbsorberParts, PlacedRow, Writer } from './staged-appliers.ts'
@@ -159,7 +160,10 @@ export class StagedPage {
 
   async #applyOrRefuse(unit: Unit): Promise<End> {
     const [{ row, write, refusal }] = unit.rows
-    const writer: Writer = { transact: (transaction) => this.#commit(unit, transaction) }
+    const writer: Writer = {
+      transact: (transaction) => this.#commit(unit, transaction),
+      checkUnapplied: () => this.#checkUnapplied(row),
+    }
     const applier = this.#parts.appliers[write.kind]
     if (refusal !== undefined) return await this.#refuse(unit, refusal)
     if (applier === undefined) return 'held'
@@ -197,6 +201,14 @@ export class StagedPage {
         `A staged write was refused after its commit: ${writeOf(row).subject}: [${code}] ${message} "cardumen work staged" lists such writes.`,
       )
     return 'applied'
+  }
+
+  /** @throws Stopped */
+  async #checkUnapplied(row: StagedRow): Promise<void> {
+    const { engine } = this.#parts.member
+    if ((await engine.get(appliedKeyOf(row))) !== undefined) throw new Stopped('overtaken')
+    // In this order, since a record is removed only after the epoch has changed.
+    if ((await engine.get(epochKey))?.revision !== this.#epoch?.revision) throw new Stopped('outdated')
   }
 
   /** Adds the applied records to the transaction, and commits it in its turn. @throws Stopped */

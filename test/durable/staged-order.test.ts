@@ -179,6 +179,23 @@ describe('a bulk of starts', () => {
       assert.ok(read.rows < 1.5 * count, `${read.rows} rows were read`)
     }))
 
+  it('holds up a direct start of its group, and no other', () =>
+    play(async (site) => {
+      const options = { queue: '/queues/groups', group: 'ana', delayMs: 3_600_000 }
+      site.table.isHeld = true
+      site.commitStarts(range(400).map(() => options))
+      const leftAfterStart = (member: string, group: string): Promise<number> =>
+        site.world.on(member, async (system) => {
+          await system
+            .open(site.work)
+            .job.with({ ...options, group })
+            .start(0)
+          return site.table.rows.length
+        })
+      const [related, unrelated] = await Promise.all([leftAfterStart('a1', 'ana'), leftAfterStart('a2', 'ben')])
+      assert.deepEqual([related, unrelated > 0], [0, true])
+    }))
+
   it('leaves no applied records, and no old refusals, if all workers are short-lived', () =>
     play(async (site) => {
       const { world, table, sql } = site
@@ -206,6 +223,35 @@ describe('a bulk of starts', () => {
       assert.deepEqual(await Array.fromAsync(refusedWrites(engine)), [])
     }))
 })
+
+it('a member that was stopped within a start does not remove the run of a later one', () =>
+  play(async (site) => {
+    const { world, table } = site
+    const options = { key: 'same', replace: 'ended' }
+    const applyAndAwait = (): Promise<unknown> =>
+      site.call(async (system) => {
+        await system.internals.runs.committed.apply()
+        await system.runs.get('same').result()
+      })
+    table.isHeld = true
+    const { starts } = world.system('a1').internals.runs
+    const changeFor = starts.changeFor.bind(starts)
+    const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    starts.changeFor = (...given) => {
+      reached.resolve()
+      return resumed.promise.then(() => changeFor(...given))
+    }
+    site.commitStarts([options], 0)
+    const stopped = world.on('a1', (system) => system.internals.runs.committed.apply())
+    await reached.promise
+    await applyAndAwait()
+    site.commitStarts([options], 1)
+    await applyAndAwait()
+    resumed.resolve()
+    await stopped
+    assert.deepEqual(site.seen, [0, 1])
+    assert.equal((await site.call((system) => system.runs.get('same').describe())).state, 'done')
+  }))
 
 describe('starts that are held up', () => {
   const keys = range(40).map((id) => `old ${id}`)

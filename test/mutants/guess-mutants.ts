@@ -4,6 +4,7 @@ import type { TestedMutant } from './mutant.ts'
 const runs = 'src/services/durable/runs'
 const endedJobs = { file: 'test/workflows/ended-jobs.test.ts' }
 const stagedStarts = { file: 'test/durable/staged-starts.test.ts', title: 'committed and still staged' }
+const stagedOrder = { file: 'test/durable/staged-order.test.ts' }
 const lateHandlers = { file: `${runs}/end/late-handlers.test.ts` }
 
 export const guessMutants: readonly TestedMutant[] = [
@@ -30,6 +31,38 @@ export const guessMutants: readonly TestedMutant[] = [
     find: 'if (held.length === 0) return first',
     replace: 'return first',
     test: stagedStarts,
+  },
+  {
+    name: 'staged-job-overtakes',
+    breaks: 'A staged job is committed before an earlier one of its group.',
+    file: 'src/store/staged-appliers.ts',
+    find: 'partitions: [partition, ...shared]',
+    replace: 'partitions: [partition]',
+    test: stagedOrder,
+  },
+  {
+    name: 'direct-start-overtakes-staged',
+    breaks: 'A start without a transaction overtakes a committed staged one.',
+    file: `${runs}/start/starter.ts`,
+    find: '? undefined : engine.staging',
+    replace: '? undefined : undefined',
+    test: stagedOrder,
+  },
+  {
+    name: 'staged-row-applied-twice',
+    breaks: 'Two processes both apply a staged row.',
+    file: 'src/store/staged-page.ts',
+    find: "...keys.map((key): Condition => ({ kind: 'absent', key }))",
+    replace: '',
+    test: stagedOrder,
+  },
+  {
+    name: 'held-row-is-overtaken',
+    breaks: 'A staged row passes an earlier one that was held up in an earlier pass.',
+    file: 'src/store/absorber.ts',
+    find: '(row) => !this.#held.addFollower(heldWriteOf(row))',
+    replace: '() => true',
+    test: stagedOrder,
   },
   {
     name: 'retry-ignores-live-handler',

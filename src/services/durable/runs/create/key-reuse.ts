@@ -57,6 +57,8 @@ export interface Claim {
   readonly startedAtMs?: number
   /** Orders the jobs of one millisecond. Set when a staged start is applied; the default counts the jobs of this process. */
   readonly order?: number
+  /** Set when a staged start is applied. It throws if the run that has the key may be that of a later start. */
+  readonly beforeVacating?: () => Promise<void>
   /** Set by `vacate`, so that later attempts of the start know that an earlier run had the key. */
   isKeyUsed?: true
 }
@@ -151,6 +153,7 @@ export async function vacate(
 ): Promise<void> {
   const { key, row } = run
   claim.isKeyUsed = true
+  if (claim.beforeVacating !== undefined) await claim.beforeVacating()
   const isReplaced = claim.replace?.some((kind) => kind === 'failed' || kind === 'ended') === true
   const keepsMessages = options.keepsMessages === true || (isKeptFailure(row) && !isReplaced)
   const isKept = keepsMessages || row.owedUndos !== undefined

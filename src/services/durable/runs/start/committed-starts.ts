@@ -69,14 +69,25 @@ export class CommittedStarts {
 
   /** Applies the staged writes of the partitions. Resolves to one of them in which a write is held up, if there is any. */
   async heldPartition(partitions: readonly string[]): Promise<string | undefined> {
-    const held = await this.#catchUp({ partitions })
+    const held = await this.#catchUp({ partitions, mayPassBulk: true })
     return partitions.find((partition) => held.some((write) => write.partitions.includes(partition)))
+  }
+
+  /**
+   * Resolves when the run has no staged write left. A run that is missing is likely to be in a bulk, if there is one.
+   * @param guard - undefined for a read that several callers share. That waits for a held write for the default time.
+   */
+  async untilFound(key: string, guard: WriteGuard | undefined): Promise<void> {
+    const partitions = [runPartitionOf(key)]
+    if ((await this.#catchUp({ partitions })).length === 0) return
+    const wait = (own: WriteGuard): Promise<void> => this.untilClear(partitions, own)
+    await (guard ? wait(guard) : request(this.#member, { subject: `read run ${JSON.stringify(key)}` }, wait))
   }
 
   /** @param mayPass - asked while a write is held up. True ends the wait. */
   async untilClear(partitions: readonly string[], guard: WriteGuard, mayPass?: () => Promise<boolean>): Promise<void> {
     for (;;) {
-      const [held] = await this.#catchUp({ partitions })
+      const [held] = await this.#catchUp({ partitions, mayPassBulk: true })
       if (held === undefined || (await mayPass?.()) === true) break
       guard.obstacle = `The call follows a staged write that has yet to take effect. ${cleanupText}; "cardumen work staged --waiting" lists such writes.`
       await sleep(this.#member.clock, pollMs, guard.signal)

@@ -148,7 +148,7 @@ export function runAppliers(parts: Parts): RunAppliers {
     start: {
       place: placerOf(parts),
       async apply([{ claim: staged, template: rest, bytes: input, message }], writer, position) {
-        const claim = { ...staged, order: stagedOrderMin + position }
+        const claim = { ...staged, order: stagedOrderMin + position, beforeVacating: writer.checkUnapplied }
         const template = { ...rest, input }
         if (message !== undefined)
           return await startWithMessage(parts, claim, template, message, new WriteGuard(writer))
