@@ -156,6 +156,9 @@ describe('generated starts and messages', () => {
 
         const ids = callers.committed.map(({ id }) => id)
         assert.deepEqual(seen.toSorted(ascending), ids.toSorted(ascending))
+        // Most writes also recognise their own repetition, which would hide a second commit.
+        const { entries } = await world.system('caller').internals.member.engine.list(donePrefix)
+        assert.ok(entries.length > 0 && entries.every(({ revision, createdRevision }) => revision === createdRevision))
         const places = new Map(seen.map((id, place) => [id, place]))
         for (const { id, line, follows } of callers.committed)
           for (const earlier of follows)
