@@ -226,7 +226,7 @@ export const parts: Readonly<Record<string, Part>> = {
     ].map((name) => `test/${name}`),
   },
   controls: {
-    about: 'every control on every kind of work, in the simulator and with real processes on each engine',
+    about: 'every control on every kind of work, in the simulator and with real processes; a week of workers on demand',
     areas: [
       'src/services/durable/',
       'src/services/detached/',
@@ -236,7 +236,7 @@ export const parts: Readonly<Record<string, Part>> = {
       'src/node/operations/',
       'src/node/hosts/moving/',
     ],
-    tests: ['test/controls/'],
+    tests: ['test/controls/', 'test/week/'],
   },
   storage: {
     about: 'power cuts on a loop device, and containers that share a SQLite volume',

@@ -70,7 +70,7 @@ function keyOf({ program }: Trial): string {
 }
 
 /** The messages that the run is sent after its incidents. Each has its name as its value, and follows a malformed one. */
-function messagesOf({ program }: Trial): string[] {
+export function messagesOf({ program }: Trial): string[] {
   const receivers = flat(program).filter(
     ({ kind, timeoutMs }) => kind === 'listen' || (kind === 'receive' && timeoutMs === undefined),
   )
@@ -286,7 +286,7 @@ async function playUnderTest(trial: Trial): Promise<Played> {
   return { ledger, endings: [ending] }
 }
 
-function outcomeOf(run: { result(): Promise<unknown> }): Promise<Pick<Ending, 'result' | 'error'>> {
+export function outcomeOf(run: { result(): Promise<unknown> }): Promise<Pick<Ending, 'result' | 'error'>> {
   return run.result().then(
     (result) => ({ result }),
     (error: unknown) => ({ error }),

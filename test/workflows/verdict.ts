@@ -22,7 +22,7 @@ export async function shrink(trial: Trial, path: Path, claim: string): Promise<T
   return trial
 }
 
-function judgeRun(trial: Trial, path: Path, { ledger, endings }: Played, ending: Ending): void {
+export function judgeRun(trial: Trial, path: Path, { ledger, endings }: Played, ending: Ending): void {
   const { program, attempts } = trial
   const { state, error, deployment, isCancelled = false } = ending
   const entries = ledger.entries.filter(({ run }) => endings[run - 1] === ending)

@@ -14,12 +14,12 @@ const writeDelay: Distribution = { kind: 'pareto', minMs: 0.2, shape: 1, maxMs: 
 export class VirtualObjectStore implements ObjectStore {
   readonly name = 'database'
   readonly partBytes = 1_048_576
-  readonly #objects: StoredObjects
+  readonly objects: StoredObjects
   readonly #server: RemoteEnd
   readonly #connection: Connection
 
   constructor(objects: StoredObjects, server: RemoteEnd, connection: Connection) {
-    this.#objects = objects
+    this.objects = objects
     this.#server = server
     this.#connection = connection
   }
@@ -35,9 +35,9 @@ export class VirtualObjectStore implements ObjectStore {
   async putPart(object: string, _upload: string, index: number, bytes: Uint8Array): Promise<string> {
     const copy = new Uint8Array(bytes)
     await this.#write(copy.length, () => {
-      const parts = this.#objects.get(object) ?? []
+      const parts = this.objects.get(object) ?? []
       parts[index] ??= copy
-      this.#objects.set(object, parts)
+      this.objects.set(object, parts)
     })
     return ''
   }
@@ -48,7 +48,7 @@ export class VirtualObjectStore implements ObjectStore {
 
   read(object: string, offset: number, sizeBytes: number): Promise<Uint8Array | undefined> {
     return this.#connection.ask(false, object.length, (reply) => {
-      const part = this.#objects.get(object)?.[Math.floor(offset / this.partBytes)]
+      const part = this.objects.get(object)?.[Math.floor(offset / this.partBytes)]
       const start = offset % this.partBytes
       reply(() => part?.slice(start, start + sizeBytes))
     })
@@ -58,7 +58,7 @@ export class VirtualObjectStore implements ObjectStore {
     return this.#connection.ask(false, objects.join().length, (reply) => {
       const found = new Map<string, Uint8Array>()
       for (const object of objects) {
-        const part = this.#objects.get(object)?.[0]
+        const part = this.objects.get(object)?.[0]
         if (part !== undefined) found.set(object, part.slice())
       }
       reply(() => found)
@@ -66,7 +66,7 @@ export class VirtualObjectStore implements ObjectStore {
   }
 
   remove(object: string): Promise<void> {
-    return this.#write(object.length, () => this.#objects.delete(object))
+    return this.#write(object.length, () => this.objects.delete(object))
   }
 
   #write(sizeBytes: number, apply: () => void): Promise<void> {
