@@ -234,9 +234,12 @@ class Interpreter {
     return this.#failsIn(task, this.#caught.has(task) ? 1 : this.#attempt)
   }
 
-  #failsIn({ kind, fails, durationMs = 0, timeoutMs = Infinity }: Statement, attempt: number): boolean {
+  #failsIn(statement: Statement, attempt: number): boolean {
+    const { kind, fails, durationMs = 0, timeoutMs = Infinity, ignoresSignal } = statement
     if (kind === 'receive') return timeoutMs !== Infinity
-    if (this.#conditions.doBodiesTakeTime && durationMs > timeoutMs) return true
+    // A body that has returned after its timeout has succeeded, if the next attempt of the job came late enough to see that.
+    if (this.#conditions.doBodiesTakeTime && durationMs > timeoutMs)
+      return ignoresSignal !== true || attempt === 1 || this.#choose(2) === 0
     return fails === 'always' || (fails === 'in the first attempt' && attempt === 1)
   }
 
