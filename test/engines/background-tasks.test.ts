@@ -440,8 +440,7 @@ for (const [name, options] of [
       })
 
     if (name === 'PostgreSQL')
-      it('each call that tidies or trims takes a piece, and repeated calls take all', async (t) => {
-        const intervals = t.mock.method(globalThis, 'setInterval').mock
+      it('each call that tidies or trims takes a piece, and repeated calls take all', async () => {
         await using bed = await Bed.on(server)
         await bed.sql("update @.run_commits set at = at - interval '1 hour'")
         const many = 'from generate_series(100, 12099) n'
@@ -455,9 +454,8 @@ for (const [name, options] of [
         )
         await bed.sql('call @.tidy_runs(0)')
         for (const left of await bed.sql(`select ${counts.join()}`)) assert(left >= 7_000 && left < 12_000)
-        const onInterval = intervals.calls.find((call) => call.arguments[1] === 120_000)?.arguments[0] as () => void
-        onInterval()
-        await eventually(async () => assert.deepEqual(await bed.sql(`select ${counts.slice(0, 2).join()}`), [1_001, 0]))
+        await bed.engine.tidy?.()
+        assert.deepEqual(await bed.sql(`select ${counts.slice(0, 2).join()}`), [1_001, 0])
         for (const turn of range(4)) await bed.sql(`call @.tidy_runs(0, ${turn})`)
         assert.deepEqual(await bed.sql('select count(*) from @.heads'), [0])
         for (const n of range(7)) await bed.engine.put(`large/${n}`, new Uint8Array(1_000_000))
