@@ -13,6 +13,10 @@ export const carriedPrefix = 'staged/carried/'
 export const carriedFeature = 'carried-writes'
 export const carriedMarkKey = `name/:${carriedFeature}`
 
+/** See `src/store/held-tally.ts`. PostgreSQL reads the pattern too. */
+export const heldTallyKey = 'staged/held'
+export const heldTallyPattern: RegExp = /^([0-9]{1,16}) ([0-9]{1,9}) ([0-9]{1,16})$/
+
 /**
  * SQL cannot tell which run a call concerns, since a work may declare its keys. So each row that `cardumen.start` or
  * `cardumen.send` adds has a partition of its own below this prefix, and joins the partition of its run when it is read.

@@ -95,10 +95,10 @@ async function assertViews(query: Query, shownOdd: string): Promise<void> {
 }
 
 /** The view and the metric agree, without any worker. */
-async function assertDemand(system: System, query: Query, staged = 0): Promise<void> {
+async function assertDemand(system: System, query: Query): Promise<void> {
   const { member } = system.internals
   const expect = async (...lines: readonly (readonly [work: string, runs: number, schedules: number])[]) => {
-    const rows = lines.map(([work, runs, schedules]) => [work, runs + schedules + staged, 0, runs, schedules, staged])
+    const rows = lines.map(([work, runs, schedules]) => [work, runs + schedules, 0, runs, schedules, 0])
     assert.deepEqual(
       await linesOf(query, 'select * from work_demand order by work'),
       rows.map((row) => row.join('|')),
@@ -220,7 +220,7 @@ describe('the views of PostgreSQL', needsPostgres, () => {
     }
   })
 
-  it('count a staged start as demand, until any serve has applied it', async (t) => {
+  it('count a staged start as demand, until any serve has applied it or found it held up', async (t) => {
     for (const method of ['onFound', 'endedAmong'] as const)
       t.mock.method(StagingTable.prototype, method, async () => [])
     await server.sql('create database demand owner app')
@@ -233,14 +233,30 @@ describe('the views of PostgreSQL', needsPostgres, () => {
     await transaction.connect()
     await using _ = { [Symbol.asyncDispose]: () => transaction.end() }
     const query: Query = async (sql) => (await transaction.query<Record<string, unknown>>(sql)).rows
-    await query('set search_path = cardumen_views; begin')
+    await query('set search_path = cardumen_views')
+    await assertDemand(system, query)
+    await query('begin')
     await system.open(shop).odd.with({ transaction, delayMs: hourMs }).start()
     await query('commit')
-    await assertDemand(system, query, 1)
     const [scaler = ''] = /(?<=query: ).*/.exec(readFileSync(kedaUrl, 'utf8')) ?? []
     assert.deepEqual(await linesOf(query, scaler), ['2'])
     await system.serve(defineWork('other', { nothing: () => undefined }))
     await until(async () => (await linesOf(query, 'select max(staged) from work_demand')).join() === '0')
+
+    const stagedDemand = async (): Promise<string> => {
+      const demands = await readDemand(system.internals.member, system.clock.wallMs())
+      const metric = demands.find(({ work }) => work === 'other')?.due
+      return [...(await linesOf(query, 'select max(staged) from work_demand')), metric].join()
+    }
+    // Only a later release can read such a row.
+    const stageNewer = (id: string) =>
+      query(`insert into cardumen.staged (id, lane, value) values ('${id}', '${id}', '\\x926380')`)
+    await stageNewer('first')
+    assert.equal(await stagedDemand(), '1,1')
+    assert.equal(await system.internals.applyStaged(), false)
+    assert.equal(await stagedDemand(), '0,0')
+    await stageNewer('second')
+    assert.equal(await stagedDemand(), '1,1')
   })
 
   it('are created by an administrator if the role may not, also in a database that is not UTF-8', async () => {

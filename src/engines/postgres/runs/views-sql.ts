@@ -8,6 +8,7 @@
 import { hash } from 'node:crypto'
 import { setCatalogPathSql } from '../../../platform/catalog-sql.ts'
 import { sortableDigits } from '../../../base/sortable-number.ts'
+import { heldTallyKey, heldTallyPattern } from '../../../platform/staging.ts'
 import { positionsPerPage, summarySizeDigits } from '../../../platform/step-summaries.ts'
 import { expanded } from '../connection/database.ts'
 import { withLoginPath } from '../system/settings-sql.ts'
@@ -126,6 +127,14 @@ const worksBelow = (prefix: string): string => {
 const instantsOfWork = `'schedule/due/"work:'::bytea || works.name || '"/'::bytea`
 const nextMs = `pg_catalog.convert_to(pg_catalog.lpad((floor(${readClockMsSql}) + 1::float8)::bigint::text, ${sortableDigits}, '0'), 'UTF8')`
 
+const heldTally = `regexp_match(encode((select value from @.kv where k = '${heldTallyKey}'), 'escape'), '${heldTallyPattern.source}')::bigint[]`
+const untriedRows = `
+  select (count(*) - least(max(tally.count), count(*) filter (where position <= tally.last)))::int as count
+  from @.staged left join (
+    select numbers[1] as last, numbers[2] as count from (select ${heldTally} as numbers) parsed
+    where numbers[3]::float8 > ${readClockMsSql}
+  ) tally on true`
+
 /** `src/services/durable/work/inspect.ts` counts the same for the metric. */
 const demand = `
 create or replace view VIEWS.work_demand as
@@ -158,7 +167,7 @@ from (
     from @.kv
     where kv.k > ${instantsOfWork} and kv.k < ${instantsOfWork} || ${nextMs} and not ${isWorkPaused}
   ) schedules,
-  (select count(*)::int as count from @.staged) staged;`
+  (${untriedRows}) staged;`
 
 /** The views belong to the owner of the tables. "if not exists" would need the right to create a schema that exists. */
 const script = `do $views$

@@ -4,6 +4,7 @@ import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { carriedPrefix } from '../../../platform/staging.ts'
 import { workModuleOf, workNameOf } from '../../../platform/work-targets.ts'
+import { countUntriedRows } from '../../../store/held-tally.ts'
 import { isWorkPaused } from '../../members/work-pause.ts'
 import { declarationPrefix } from '../runs/client.ts'
 import { dueInstantsOf, scheduleDuePrefix } from '../schedules/inspect.ts'
@@ -13,7 +14,7 @@ const countedDeadlinesMax = 100
 
 export interface Demand {
   readonly work: string
-  /** The runs that could begin now, the due schedules, the runs that are past their deadlines, and all staged writes. */
+  /** The runs that could begin now, the due schedules, the runs that are past their deadlines, and the staged writes that are not held up. */
   readonly due: number
   /** Includes the runs of workers that have died. */
   readonly running: number
@@ -30,7 +31,9 @@ export async function readDemand(member: Member, nowMs: number): Promise<Demand[
     isWorkPaused(member) ? [] : engine.runs.countClaimable(nowMs, countedRunsMax),
     engine.runs.count({ states: ['running'] }, ['module'], countedRunsMax),
     engine.runs.find({}, { by: 'deadlineMs', runsMax: countedDeadlinesMax }),
-    engine.staging?.count() ?? entriesBelow(engine, carriedPrefix).then(({ length }) => length),
+    engine.staging === undefined
+      ? entriesBelow(engine, carriedPrefix).then(({ length }) => length)
+      : countUntriedRows(engine, engine.staging, nowMs),
   ])
   const late = deadlines.flatMap(({ facts: { module, deadlineMs = Infinity } }) =>
     deadlineMs <= nowMs ? { module, count: 1, firstDueMs: deadlineMs } : [],
