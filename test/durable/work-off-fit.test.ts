@@ -128,6 +128,18 @@ function play(director: (bed: Bed) => Promise<void>): Promise<void> {
 }
 
 describe('work that never fits', () => {
+  it('takes no turn from other queues, once it has had a whole call', () =>
+    play(async (bed) => {
+      for (const key of ['long 1', 'long 2']) await bed.start(key, [{ ms: endlessMs }], { queue })
+      await bed.call()
+      const keys = ['a', 'b', 'c', 'd', 'e', 'f']
+      for (const key of keys) await bed.start(key, [{ ms: 10 }], key < 'd' ? {} : { queue: '/queues/other' })
+      await bed.call()
+      assert.deepEqual(new Set(await bed.statesOf(...keys)), new Set(['done']))
+      await bed.callUntilIdle()
+      assert.deepEqual(bed.stopped.toSorted(), ['long 1', 'long 2'])
+    }))
+
   const kinds = {
     'a step': (bed: Bed, key: string, options: StartOptions) => bed.start(key, [{ ms: endlessMs }], options),
     'a plain job': (bed: Bed, key: string, options: StartOptions) =>

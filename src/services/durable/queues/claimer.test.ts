@@ -13,9 +13,10 @@ const outOfWork: Claimed = { runs: [run], retryInMs: undefined, isUnlimited: tru
 async function withOpenClaim(): Promise<{ claimer: Claimer; answer: (claimed: Claimed) => Promise<void> }> {
   let claim = Promise.withResolvers<Claimed>()
   let work = Promise.withResolvers<void>()
+  let nowMs = 0
   const engine = { runs: { until: () => (work = Promise.withResolvers()).promise } }
   const context = {
-    member: { engine, clock: { wallMs: () => 0 } },
+    member: { engine, clock: { wallMs: () => 0, now: () => nowMs } },
     offer: { has: () => true, workOf: () => ({ slots: { count: slots } }) },
   }
   const table = {
@@ -28,6 +29,7 @@ async function withOpenClaim(): Promise<{ claimer: Claimer; answer: (claimed: Cl
     await claim.promise
   }
   const claimer = new Claimer(context as unknown as RunContext, table as unknown as RunTable, () => undefined)
+  nowMs = 60_000
   const scope: WorkerScope = { module: 'm', queue: undefined, queues: { except: [] }, routes: { except: [] } }
   claimer.setTerms({ scope, others: [], version: '', hasPeers: false })
   assert.ok(claimer.claimIfDue())

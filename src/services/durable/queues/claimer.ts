@@ -13,12 +13,14 @@ import { isAmong } from '../../../platform/claims/lines.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import { type Claimed, hasLeftRoom, type Offer } from '../../../platform/run-store.ts'
 import { atWallTime } from '../../../store/wall-timer.ts'
-import { labelOf, type Refusal, type RunContext, type RunTable, without, type WorkerScope } from '../runs/client.ts'
+import { labelOf, lastTurnRoute, type Refusal, type RunContext, type RunTable, without, type WorkerScope } from '../runs/client.ts'
 
 const retryMsMin = 10
 const retryMsMax = 1_000
 /** How often a claimer checks whether it can take runs again that it had to leave. */
 const obstacleRetryMs = 200
+/** Claims begin with `serve`, so a new worker may still turn out to be a call of `workOff`. */
+const undecidedMs = 2_000
 
 interface Terms {
   readonly scope: WorkerScope
@@ -56,6 +58,9 @@ export class Claimer {
    * burst would take all of it. It is 0 after a lone run.
    */
   #lastCount = 0
+  /** The other runs have left slots free, so offers include those that have not fitted a call of `workOff`. */
+  #isLastTurn = false
+  readonly #createdAtMs: number
   #failures = 0
   #isSearching = false
   readonly #refusedRoutes = new Set<string>()
@@ -65,6 +70,7 @@ export class Claimer {
     this.#context = context
     this.#table = table
     this.#claimSoon = claimSoon
+    this.#createdAtMs = context.member.clock.now()
   }
 
   setTerms(terms: Terms | undefined): void {
@@ -141,12 +147,14 @@ export class Claimer {
     const isMissing = unfit !== undefined && !others.some(({ workers }) => workers?.includes(member.address))
     const { runsMax, fullQueues, isAhead } = this.#table.roomFor(module, queue, { mayHold: true })
     this.#fullQueues = fullQueues
-    const accepted = this.#refusedRoutes.size === 0 ? routes : without(routes, [...this.#refusedRoutes])
+    const leftOut = [...this.#refusedRoutes, ...(unfit ?? [])]
+    if (!this.#isLastTurn && (unfit !== undefined || member.clock.now() - this.#createdAtMs < undecidedMs))
+      leftOut.push(lastTurnRoute)
     const wanted = hasPeers && isUnbounded ? Math.min(runsMax, this.#lastCount + 1) : runsMax
     return {
       module,
       queues: without(queues, fullQueues),
-      routes: unfit === undefined ? accepted : without(accepted, unfit),
+      routes: leftOut.length === 0 ? routes : without(routes, leftOut),
       worker: member.address,
       whilePresent: workerKey,
       nowMs: member.clock.wallMs(),
@@ -183,14 +191,22 @@ export class Claimer {
     if (last !== undefined) this.#lastQueue = last.isExempt ? '' : last.queue
     this.#lastCount = isExhausted === true ? 0 : runs.length
     this.#failures = 0
+    if (runs.some(({ facts }) => facts.route === lastTurnRoute)) this.#isLastTurn = false
     if (this.#unanswered !== offer) return
     const isFull = !hasLeftRoom(offer, claimed)
+    if (!isFull && this.#beginsLastTurn(offer)) return this.#wake()
     this.#isOutOfWork = isUnlimited === true && !isFull && retryInMs > 0
     // Only an ordinary claim makes the store tell this worker of new runs.
     if (isFull || offer.isAhead === true || this.#mayFindRun) this.#wake()
     // A store may answer from memory, and must not keep the event loop from turning.
     else if (retryInMs <= 0) this.#context.member.clock.soon(() => this.#wake())
     else this.#waitForWork(offer, retryInMs)
+  }
+
+  #beginsLastTurn({ routes }: Offer): boolean {
+    if (this.#isLastTurn || this.#terms === undefined) return false
+    this.#isLastTurn = !isAmong(routes, lastTurnRoute) && isAmong(this.#terms.scope.routes, lastTurnRoute)
+    return this.#isLastTurn
   }
 
   #waitForWork(offer: Offer, retryInMs: number): void {

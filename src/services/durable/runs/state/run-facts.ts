@@ -18,7 +18,7 @@ import {
   stateCodes,
   type StoredState,
 } from './rows.ts'
-import { routeOfNeed } from './short-life.ts'
+import { lastTurnRoute, routeOfNeed } from './short-life.ts'
 
 const lastPriority = 255
 
@@ -109,7 +109,7 @@ function factsOf(row: RunRow): RunFacts {
     state: state.kind === 'ready' && state.isTimed === true ? 'waiting' : state.kind,
     module: row.module,
     functionName: row.functionName,
-    route: routeOf(row) || (ready?.needsMs === undefined ? '' : routeOfNeed(ready.needsMs)),
+    route: routeOf(row) || routeByTimeOf(state),
     queue: job?.queue ?? '',
     group: job?.group ?? '',
     priority: ready?.ownPriority === undefined ? ownPriorityOf(row) : lastPriority,
@@ -136,6 +136,12 @@ function factsOf(row: RunRow): RunFacts {
 export function routeOf(row: RunRow): string {
   const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
   return isSuspect(row) ? suspectRouteOf(route) : route
+}
+
+function routeByTimeOf(state: StoredState): string {
+  if (state.kind !== 'ready') return ''
+  if (state.ownPriority !== undefined) return lastTurnRoute
+  return state.needsMs === undefined ? '' : routeOfNeed(state.needsMs)
 }
 
 export function ownPriorityOf({ job, formerJob }: RunRow): number {

@@ -21,6 +21,8 @@ const roundedNeedsMs = [...Array.from({ length: 20 }, (_, power) => 2 ** (power 
 /** A call ends once it has left so many runs to the next, or it would claim and return a whole backlog. */
 const deferredMax = 256
 const needPrefix = 'needs '
+/** The route of a run that has not fitted a whole call. A priority counts only within a queue, and queues take turns. */
+export const lastTurnRoute = 'last turn'
 
 export class ShortLife {
   /** No run or step begins from this time on. */
