@@ -3,7 +3,7 @@ const notPassedByPrograms: readonly RegExp[] = [
   // These are reachable through a type, but only Cardumen calls them.
   /^(Member|RunClient|Engine|Crypto|Ownership|Listeners|Audit|Probed|CallMeter|Joins|ObjectStore|Issuer|Owned|Recorded)\./,
   /^(\w+Events|ModuleVersion|ModuleSurroundings|JobServer|JobChannel|RunServer|Clock|Random|DiskFile|Scenario)\./,
-  /^(Reach|RunOutput|RunStore|SystemTime|LimitsReview|WorkParts|SharedStore|ChildProcess)\./,
+  /^(Reach|RunOutput|RunStore|SystemTime|LimitsReview|WorkParts|SharedStore|ChildProcess|PeriodicTasks|Staging)\./,
   /^new (System|RunServer|ThreadLocal|Organisation|SharedStruct|AtomicFields|LockCustomer|UserThread|StructViews)\b/,
   /^new (OrderedLock|UserChannel|UserSemaphore|CountingSemaphore|RowClasses|BoundedQueue|Actuator\(run)\b/,
   // A program implements these, and Cardumen passes the numbers.
@@ -42,7 +42,7 @@ const numbers: readonly RegExp[] = [
 
 const names: readonly RegExp[] = [
   // Only Cardumen calls these.
-  /^(Caller|ExpectedVersion|Origins|Staging|Tracer)\.|^ModuleFactory |^new (RemoteProgram|RemoteSocket)\b/,
+  /^(Caller|ExpectedVersion|Origins|Tracer)\.|^ModuleFactory |^new (RemoteProgram|RemoteSocket)\b/,
   // Definitions, histories, results and errors are data, to which a program may add its own fields.
   /\.(isBare|client|unexplained)$|\.machine\.| 0\.objects\b|^(Thin)?System\.(publish|subscribe|readTopic|subscription) 0/,
   /^(check(?!Journals|Crashes)[A-Z]\w+|saveJournal|explore|replay|Protocol\.draw|drawSchedule|SimulationWorld\.check) 0/,
