@@ -6,7 +6,7 @@ import { BoundedMap } from '../../base/bounded-map.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encodeWithin } from '../../base/codec/codec.ts'
 import { messageBytesMax, prioritiesCount } from '../../base/frames/cells.ts'
-import { checkCount, checkDuration, checkOneOf } from '../../base/option-checks.ts'
+import { checkCount, checkOneOf, checkWait } from '../../base/option-checks.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import type { Route } from '../ports/route.ts'
 import { type Refusal, refused } from '../../base/schema-check.ts'
@@ -81,8 +81,9 @@ export function decodeOutput(
 }
 
 /** @throws CardumenError `option-invalid`. */
-export function checkOptions({ timeoutMs, semantics, priority }: CallOptions): void {
-  if (timeoutMs !== undefined) checkDuration('timeoutMs', timeoutMs)
+export function checkOptions(options: CallOptions): void {
+  const { semantics, priority } = options
+  checkWait(options)
   if (semantics !== undefined) checkOneOf('semantics', semantics, semanticsKnown)
   if (priority !== undefined) checkCount('priority', priority, 0, prioritiesCount - 1)
 }

@@ -413,7 +413,7 @@ describe('a one-way call', () => {
     const stage = new Stage(server(1))
     const { tell } = stage.calls.client(Service, stage.route)
     await assert.rejects(tell(Symbol('no') as never), { code: 'cannot-travel' })
-    for (const options of [{ replicas: 3 }, { timeoutMs: -1 }])
+    for (const options of [{ replicas: 3 }, { timeoutMs: -1 }, { signal: 'stop' as never }])
       await assert.rejects(tell(undefined, options), { code: 'option-invalid' })
     stage.calls.close(new CardumenError('closed', 'This member has left.'))
     await assert.rejects(tell(), { code: 'closed' })
