@@ -6,6 +6,7 @@
  */
 import { invalidOption } from './cardumen-error.ts'
 import { quotedPrefix } from './quoted-prefix.ts'
+import { isDenseList } from './option-checks.ts'
 
 export const hiddenMark = '[hidden]'
 
@@ -45,7 +46,7 @@ export class HiddenFields {
    */
   constructor(redact: readonly string[] | false = []) {
     const given: unknown = redact
-    const isList = Array.isArray(given) && given.every((name) => typeof name === 'string' && folded(name) !== '')
+    const isList = isDenseList(given) && given.every((name) => typeof name === 'string' && folded(name) !== '')
     if (!isList && redact !== false) throw invalidOption('redact', redact, 'a list of names of fields, or false')
     this.#names = redact === false ? [] : [...usualNames, ...redact].map(folded)
   }

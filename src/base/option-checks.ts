@@ -216,6 +216,15 @@ export function checkCount(
   checkNumber(what, value, { kind: 'count', least, most: isLimited ? most : Infinity })
 }
 
+/** Stops at the first hole. The methods of an array would visit every index of a sparse one, which can take a minute. */
+export function isDenseList(value: unknown): value is unknown[] {
+  return Array.isArray(value) && value.keys().every((index) => index in value)
+}
+
+export function checkList(what: string, value: unknown): void {
+  if (!isDenseList(value)) throw invalidOption(what, value, 'a list without holes')
+}
+
 export function checkOptionalName(name: unknown): void {
   if (name !== undefined && typeof name !== 'string') throw invalidOption('The name', name, 'a string')
 }

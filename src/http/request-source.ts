@@ -7,6 +7,7 @@
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import { invalidOption } from '../base/cardumen-error.ts'
+import { isDenseList } from '../base/option-checks.ts'
 import { Refusal } from './http-failure.ts'
 
 const loopbackHost = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/
@@ -33,9 +34,9 @@ export function isFromLoopback({ socket, headers }: IncomingMessage): boolean {
 /** The names for `checkHost`. @throws CardumenError `option-invalid`. */
 export function acceptedHosts(hosts: unknown = []): ReadonlySet<string> {
   const isName = (host: unknown): host is string => typeof host === 'string' && /^[\w.-]+$/.test(host)
-  if (Array.isArray(hosts) && hosts.every(isName))
+  if (isDenseList(hosts) && hosts.every(isName))
     return new Set(['localhost', ...hosts.map((host) => host.toLowerCase())])
-  throw invalidOption('hosts', String(hosts), 'a list of host names without ports, such as ["shop.example.com"]')
+  throw invalidOption('hosts', hosts, 'a list of host names without ports, such as ["shop.example.com"]')
 }
 
 /** @throws Refusal unless the request is for an IP address or one of the names. */

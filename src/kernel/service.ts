@@ -11,7 +11,7 @@ import { excerptOf } from '../base/excerpt.ts'
 import type { Address } from '../base/identifiers.ts'
 import { loggedAs } from '../base/logged.ts'
 import { checkName } from '../base/name.ts'
-import { checkNumber, checkOptionNames } from '../base/option-checks.ts'
+import { checkNumber, checkOptionNames, isDenseList } from '../base/option-checks.ts'
 import type { Signal } from '../base/signal.ts'
 import type { Capability } from './capabilities/capability.ts'
 import { type Rights, rightsOf } from './capabilities/rights.ts'
@@ -163,7 +163,7 @@ function checkObjectOptions(name: string, operations: Operations, options: Objec
     if (!isValid) throw invalidOption(`${option} of service ${name}`, value, expected)
   }
   check('state', typeof state, typeof state?.['~standard']?.validate === 'function', 'a Standard Schema')
-  const areFunctions = Array.isArray(migrations) && migrations.every((each) => typeof each === 'function')
+  const areFunctions = isDenseList(migrations) && migrations.every((each) => typeof each === 'function')
   check('migrations', typeof migrations, areFunctions, 'a list of functions')
   check('replicated', replicated, typeof replicated === 'boolean', 'true or false')
   checkNumber(`timeLimitMs of service ${name}`, timeLimitMs, { kind: 'duration', least: 1, most: timerMsMax })

@@ -7,7 +7,7 @@
  */
 import timers from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
-import { checkOptionNames } from '../base/option-checks.ts'
+import { checkOptionNames, isDenseList } from '../base/option-checks.ts'
 import { attempt, messageOf } from '../base/thrown.ts'
 import { CardumenError, invalidOption, isCardumenError } from '../base/cardumen-error.ts'
 import { contentBytesMax } from '../services/contents/interface.ts'
@@ -101,7 +101,7 @@ export async function checkCrashes<Args extends readonly unknown[], Result>(
     'trustedPackages',
   ])
   const { trustedPackages = [] } = options
-  if (!Array.isArray(trustedPackages) || trustedPackages.some((name) => typeof name !== 'string'))
+  if (!isDenseList(trustedPackages) || trustedPackages.some((name) => typeof name !== 'string'))
     throw invalidOption('trustedPackages', trustedPackages, "a list of names of packages, such as ['ai']")
   const nondeterminism = new Set<string>()
   const unrecorded = new WeakMap<object, Set<string>>()

@@ -7,10 +7,13 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { it } from 'node:test'
 import { setImmediate, setTimeout } from 'node:timers/promises'
+import { z } from 'zod'
+import { HiddenFields } from '../../src/base/hidden-fields.ts'
 import { messageOf } from '../../src/base/thrown.ts'
 import { defineService, defineWork, isCardumenError, join, RetryAfterError } from '../../src/cardumen.ts'
+import { acceptedHosts } from '../../src/http/request-source.ts'
 import { MachineWorld, simulate } from '../../src/simulate.ts'
-import { Lock } from '../../src/threads.ts'
+import { handOver, Lock, Pool, Thread } from '../../src/threads.ts'
 import { furtherVariant, runsSlowTests, slow } from '../support/effort.ts'
 import { assertGolden } from '../support/golden.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
@@ -110,11 +113,7 @@ it('a refusal quotes only the start of a long argument or option', furtherVarian
     if (costly.test(name) || leavesTraces.test(name)) continue
     const holder = path.slice(0, path.lastIndexOf('.') + 1)
     const refusal = await outcomeOf(subject, holder + long, 1)
-    const options =
-      /; use (.*)\.$/
-        .exec(messageOf(refusal))?.[1]
-        ?.split(', ')
-        .filter((option) => option !== 'signal') ?? []
+    const options = /; use (.*)\.$/.exec(messageOf(refusal))?.[1]?.split(', ') ?? []
     const outcomes = [refusal]
     for (const each of [...subject.sample.keys().map(String), ...options.map((option) => holder + option)])
       for (const value of values) outcomes.push(await soonestOutcomeOf(subject, each, value))
@@ -122,6 +121,37 @@ it('a refusal quotes only the start of a long argument or option', furtherVarian
       if (message.length + hint.length > 1_500) wordy.add(`${name}: ${message.slice(0, 80)}`)
   }
   assert.deepEqual([...wordy], [])
+})
+
+it('a sparse list in an option is refused before it is walked', async () => {
+  using folder = temporaryFolder()
+  await using system = await join({ home: folder.path })
+  await using pool = new Pool(import.meta.url)
+  // A walk over a real one would block the thread for a minute.
+  const guarded = (key: PropertyKey): PropertyKey => (key === '100' ? assert.fail('It is walked.') : key)
+  const sparse = new Proxy(new Array<never>(1_000), {
+    has: (target, key) => Reflect.has(target, guarded(key)),
+    get: (target, key): unknown => Reflect.get(target, guarded(key)),
+  })
+  const { directory, files } = system
+  const routes: Record<string, () => unknown> = {
+    rights: () => directory.capability.restrict({ rights: sparse }),
+    operations: () => directory.capability.restrict({ operations: sparse }),
+    masks: () => directory.enter('/name', directory.capability, { masks: sparse }),
+    masksMax: () => files.mkdir('/folder', { masksMax: sparse }),
+    install: () => files.install(sparse),
+    hosts: () => acceptedHosts(sparse),
+    redact: () => new HiddenFields(sparse),
+    migrations: () => defineService('service', {}, { state: z.object({}), migrations: sparse }),
+    queues: () => system.serve(defineWork('work', { idle: () => undefined }), { queues: sparse }),
+    keys: () => system.runs.cancel(sparse),
+    thread: () => new Thread(import.meta.url, 'idle', { transfer: sparse }),
+    pool: () => pool.with({ transfer: sparse }).run('idle'),
+    progress: () => pool.with({ transfer: sparse, onProgress: () => undefined }).run('idle'),
+    handOver: () => handOver(1, sparse),
+  }
+  for (const [name, route] of Object.entries(routes))
+    await assert.rejects(Promise.try(route), { code: 'option-invalid' }, name)
 })
 
 it('a call with an unknown option has no effect, unless the value is undefined', async () => {

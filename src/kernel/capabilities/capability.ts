@@ -10,7 +10,7 @@
  * like any other value. A capability prints redacted, because its bytes are all that is needed to use the object. Only
  * its server can tell whether it is genuine.
  */
-import { checkOptionNames, checkMagnitude } from '../../base/option-checks.ts'
+import { checkMagnitude, checkOptionNames, isDenseList } from '../../base/option-checks.ts'
 import { fromBase64Url, toBase64Url } from '../../base/base64url.ts'
 import { concatBytes, equalBytes, packBytes, unpackBytes } from '../../base/bytes.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -333,13 +333,13 @@ function withCaveat(bytes: Uint8Array, caveat: Caveat): Uint8Array {
 }
 
 function checkedNames(names: unknown): readonly string[] {
-  const wrong = Array.isArray(names) ? names.find((name) => !isOperationName(name)) : undefined
-  if (Array.isArray(names) && names.length > 0 && wrong === undefined) return [...new Set<string>(names)].sort()
+  const wrong = isDenseList(names) ? names.find((name) => !isOperationName(name)) : undefined
+  if (isDenseList(names) && names.length > 0 && names.every(isOperationName)) return [...new Set(names)].sort()
   const what = typeof wrong === 'string' ? `; ${quoted(wrong)} is not one` : ''
   throw new CardumenError('option-invalid', `operations must be a list of one or more operation names${what}.`)
 }
 
-function isOperationName(name: unknown): boolean {
+function isOperationName(name: unknown): name is string {
   return typeof name === 'string' && /^(std\.)?[A-Za-z][A-Za-z0-9_]{0,63}$/.test(name)
 }
 

@@ -7,6 +7,7 @@
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { quoted } from '../../base/excerpt.ts'
+import { isDenseList } from '../../base/option-checks.ts'
 
 /** Named bits that all services share. Bits from 0x1_0000 up belong to the service. */
 export const rights = {
@@ -35,7 +36,7 @@ export function rightsOf(given: Rights): number {
   if (typeof given === 'number') return checkedBits(given)
   if (given === 'all') return allRights
   const names: unknown = typeof given === 'string' ? [given] : given
-  if (Array.isArray(names)) return names.reduce<number>((bits, name) => (bits | bitOf(name)) >>> 0, 0)
+  if (isDenseList(names)) return names.reduce<number>((bits, name) => (bits | bitOf(name)) >>> 0, 0)
   throw new CardumenError('option-invalid', 'Rights must be a name, a list of names, "all", or a number of 32 bits.')
 }
 

@@ -1,6 +1,6 @@
 /** Checks the options of the methods of `Files` before any work begins, and works out the ranges that they ask for. */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
-import { checkCount, checkOptionNames, checkWait } from '../../base/option-checks.ts'
+import { checkCount, checkOptionNames, checkWait, isDenseList } from '../../base/option-checks.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import { durabilities } from '../contents/interface.ts'
@@ -73,7 +73,7 @@ export function checkExpected({ expected }: LinkOptions): void {
 }
 
 export function checkMasksMax({ masksMax }: CopyMasksOptions): void {
-  if (masksMax !== undefined && !(Array.isArray(masksMax) && masksMax.every((mask) => mask === mask >>> 0)))
+  if (masksMax !== undefined && !(isDenseList(masksMax) && masksMax.every((mask) => mask === mask >>> 0)))
     throw invalidOption('masksMax', masksMax, 'a list of masks, as getMasks returns it')
 }
 

@@ -1,6 +1,6 @@
 /** The files below one directory: everything that has to do with paths. `BasicFileStore` handles the files themselves. */
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
-import { checkOptionNames, checkWait } from '../../base/option-checks.ts'
+import { checkOptionNames, checkWait, isDenseList } from '../../base/option-checks.ts'
 import { isTemporaryFor } from '../../base/temporary-errors.ts'
 import { fromUtf8Lenient } from '../../base/text.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
@@ -326,7 +326,7 @@ export class FileTree implements BasicFiles {
   }
 
   async install(changes: readonly FileChange[]): Promise<number> {
-    if (!Array.isArray(changes)) throw invalidOption('The argument of install', changes, 'a list of changes')
+    if (!isDenseList(changes)) throw invalidOption('The argument of install', changes, 'a list of changes')
     const { root } = this.#slots
     const slots = await Promise.all(changes.map((change) => this.#slotOf(change)))
     // A file that loses one name and gets another is moved, so it takes its masks along.

@@ -5,6 +5,7 @@
  * The buffer is empty on its side afterwards.
  */
 import type { Transferable } from 'node:worker_threads'
+import { checkList } from '../../base/option-checks.ts'
 
 /** A result whose buffers are transferred instead of copied. */
 export class HandedOver<Value> {
@@ -22,5 +23,6 @@ export class HandedOver<Value> {
  * receives `pixels`.
  */
 export function handOver<Value>(value: Value, transfer: readonly Transferable[]): HandedOver<Value> {
+  checkList('The second argument of handOver', transfer)
   return new HandedOver(value, transfer)
 }

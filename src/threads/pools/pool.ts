@@ -8,7 +8,7 @@
  * A pool keeps the process alive only while it has tasks. It does not retry a task whose thread died.
  */
 import { setImmediate } from 'node:timers/promises'
-import { checkOptionNames } from '../../base/option-checks.ts'
+import { checkList, checkOptionNames } from '../../base/option-checks.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import type { WorkerEnd } from '../../os/workers/program-worker.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
@@ -185,6 +185,7 @@ export class Pool implements AsyncDisposable {
   async #withProgress(name: string, args: readonly unknown[], given: TaskOptions): Promise<unknown> {
     const refusal = this.#refusalOf({ name, options: given, wanted: 'progress' })
     if (refusal !== undefined) throw refusal
+    checkList('transfer', given.transfer ?? [])
     const { values, transfer } = copyOfArguments({ values: args, transfer: given.transfer ?? [] })
     const options = { ...given, transfer }
     const value = await this.#withOutput(name, values, options, 'progress').result
@@ -216,6 +217,7 @@ export class Pool implements AsyncDisposable {
       if (options !== noOptions) {
         checkOptionNames('with', options, taskOptionNames)
         deadlineOf(options)
+        if (options.transfer !== undefined) checkList('transfer', options.transfer)
       }
       const task = new PoolTask(name, args, options, resolve)
       task.wanted = wanted

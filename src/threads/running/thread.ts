@@ -7,7 +7,7 @@
  * join, any number of times.
  */
 import { MessageChannel, MessagePort, type Transferable } from 'node:worker_threads'
-import { checkCount, checkNumber, checkOptionNames } from '../../base/option-checks.ts'
+import { checkCount, checkNumber, checkOptionNames, isDenseList } from '../../base/option-checks.ts'
 import { moduleUrl } from '../../os/workers/program-module.ts'
 import { leaveRemovedFolder } from '../../os/working-folder.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -347,8 +347,8 @@ function checkOptions(functionName: unknown, options: ThreadOptions): void {
   if (name !== undefined && typeof name !== 'string')
     throw new CardumenError('option-invalid', `The name of a Thread must be a string, not ${typeof name}.`)
   for (const [what, list] of Object.entries({ args, transfer }))
-    if (list !== undefined && !Array.isArray(list))
-      throw new CardumenError('option-invalid', `${what} of a Thread must be an array.`, {
+    if (list !== undefined && !isDenseList(list))
+      throw new CardumenError('option-invalid', `${what} of a Thread must be an array without holes.`, {
         hint: `To pass named arguments, use one object: args: [{ … }].`,
       })
   if (stackMegabytes !== undefined) checkCount('stackMegabytes', stackMegabytes, 1, stackMegabytesMax)

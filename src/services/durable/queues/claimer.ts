@@ -13,7 +13,15 @@ import { isAmong } from '../../../platform/claims/lines.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import { type Claimed, hasLeftRoom, type Offer } from '../../../platform/run-store.ts'
 import { atWallTime } from '../../../store/wall-timer.ts'
-import { labelOf, lastTurnRoute, type Refusal, type RunContext, type RunTable, without, type WorkerScope } from '../runs/client.ts'
+import {
+  labelOf,
+  lastTurnRoute,
+  type Refusal,
+  type RunContext,
+  type RunTable,
+  without,
+  type WorkerScope,
+} from '../runs/client.ts'
 
 const retryMsMin = 10
 const retryMsMax = 1_000

@@ -6,7 +6,7 @@
  * answer was lost, the error says `executed: 'unknown'`.
  */
 import { backoffMs } from '../../../base/backoff.ts'
-import { checkOptionalNumber, checkOptionNames, checkWait } from '../../../base/option-checks.ts'
+import { checkList, checkOptionalNumber, checkOptionNames, checkWait } from '../../../base/option-checks.ts'
 import { isServerGone, isTemporary } from '../../../base/temporary-errors.ts'
 import type { Capability, Restriction } from '../../../kernel/capabilities/capability.ts'
 import { hasRights, rights, rightsOf } from '../../../kernel/capabilities/rights.ts'
@@ -465,6 +465,7 @@ function sentOf(change: DirectoryChange): Sent {
 
 /** @throws CardumenError `option-invalid` */
 function bitsOf(masks: GivenMasks | undefined): Masks | undefined {
+  if (masks !== undefined) checkList('masks', masks)
   return masks?.map((mask) => rightsOf(mask))
 }
 
