@@ -89,6 +89,15 @@ it('an oversized value may be logged, reported, thrown and mapped over', async (
   }
 })
 
+it('an error with very many long texts keeps the first of them, and its other fields', async () => {
+  const rows = new Array<string>(70_000).fill('x'.repeat(2_000))
+  const run = testRun(async () => {
+    const failing = step('fail', () => Promise.reject(Object.assign(new Error('failed'), { rows, status: 503 })))
+    return await failing.catch((error: { rows?: string[]; status: number }) => [error.rows?.[0], error.status])
+  }, [])
+  assert.deepEqual(await run.result(), [rows[0], 503])
+})
+
 it('an undo gets the id beside an oversized part, also if that part is behind an instance', async () => {
   class Pair {
     readonly left: unknown

@@ -15,6 +15,8 @@ import { attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf 
 
 /** These limits are a little below the codec's, which leaves room for a parent to wrap its child's error. */
 const sizeMax = 1_000_000
+/** Long texts that come too late keep their starts, until these take up this much more. */
+const startsSizeMax = 16_384
 const levelsMax = 14
 const errorsMax = 30
 /** The maximum depth of nested class instances. Their references can lead to the whole rest of the program. */
@@ -122,7 +124,8 @@ class Copier {
     return whole instanceof Set ? new Set(entries) : new Map(entries as [unknown, unknown][])
   }
 
-  #text({ key, zone }: Part, text: string): string {
+  #text({ key, zone }: Part, text: string): string | undefined {
+    if (text.length > smallSizeMax && this.#size >= sizeMax + startsSizeMax) return undefined
     const safe = zone !== 'whole' && /(url|uri|href|path|search)$/i.test(key) ? withoutCredentials(text) : text
     const room = Math.max(smallSizeMax, sizeMax - this.#size)
     this.#size += safe.length <= smallSizeMax ? 0 : Math.min(safe.length, room)
