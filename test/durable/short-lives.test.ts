@@ -160,13 +160,13 @@ describe('with nothing but calls of workOff', () => {
       await system.workOff({ forMs: 60_000 })
     }
     await call()
-    const [{ revision, version } = assert.fail()] = await server.sql<{ revision: string; version: string }>(`
+    const [{ revision } = assert.fail()] = await server.sql<{ revision: string }>(`
       with keys as (update cardumen.commits set at = at - interval '6 minutes' returning revision),
-        runs as (update cardumen.run_commits set at = at - interval '6 minutes' returning version)
-      select (select max(revision) from keys) as revision, (select max(version) from runs) as version`)
+        waits as (insert into cardumen.run_waits values (1, now() - interval '1 hour', 1))
+      select max(revision) as revision from keys`)
     await call()
     const left = await server.sql(`select revision from cardumen.log where revision <= ${revision}
-      union all select version from cardumen.run_commits where version <= ${version} and answer is not null`)
+      union all select listener from cardumen.run_waits where listener = 1`)
     assert.deepEqual(left, [])
   })
 })

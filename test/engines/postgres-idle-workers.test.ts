@@ -86,12 +86,12 @@ describe('an idle worker on PostgreSQL', needsPostgres, () => {
       const offer = bed.offer({ worker: 'taker', runsMax: 1, hasMoreRoom })
       await Promise.all([bed.store.claim(offer), bed.other.runs.claim(bed.offer())])
       await bed.start({ lone: {} })
-      const [run] = (await bed.store.claim(offer)).runs
-      // Notifications arrive in order, and each of these lanes wakes another worker.
+      await bed.store.claim(offer)
+      // Notifications arrive in order. Those of an unordered request have no version.
       const last = await bed.write(bed.creation('a', { queue: 'a' }), bed.creation('b', { queue: 'b' }))
-      const versions = () => notified.calls.map((call) => Number.parseInt(call.arguments[0], 10))
-      await until(() => versions().some((version) => version >= last))
-      assert.equal(versions().includes(run?.version ?? 0), !hasMoreRoom)
+      const versions = () => notified.calls.map((call) => Number(call.arguments[0].split(',')[0]))
+      await until(() => versions().some((version) => version >= last && version < Infinity))
+      assert.equal(versions().includes(Infinity), !hasMoreRoom)
     })
 
   it('claims no second time after a lone run', async (t) => {

@@ -17,15 +17,14 @@ const seeds = Number(process.env['SEEDS'] ?? (isThorough ? 12 : 3))
 const seedsPerBugMax = 40
 const steps = 150
 const rostersSql = "@.tallies where queue > decode('ff', 'hex')"
-const latestMarkSql = '(select marks[1] from @.run_commits order by version desc limit 1)'
+const beganSql = '(select last_value from @.rosters_began)'
 const unlistedRunsSql = `@.live_runs, @.tallies roster
-  where roster.queue = decode('ff', 'hex') || int4send(${latestMarkSql})
+  where roster.queue = decode('ff', 'hex') || int8send(${beganSql})
     and roster.group_id = 'runs' || sha256(module) and state = 'running' and key <> all(turns)`
 
 const bugs: readonly (readonly [effect: string, ...Edit])[] = [
   ['a new run does not enrol its lane', 'enrol_puts', /lane is not null/, 'false'],
   ['a run that is put as running is not enrolled', 'enrol_puts', /state = 'running'/, 'false'],
-  ['an early write enrols nothing', 'apply_runs', /perform \S+enrol_puts.*/, 'null;'],
   ['a claimed run is not enrolled', 'take_runs', /perform \S+enrol_runs.*/, 'null;'],
   ['a freed place enrols no lane', 'enrol_woken', /begin/, 'begin return;'],
   ['a lane is deferred for too long', 'defer_lanes', /begin/, 'begin until_ms := until_ms + 5;'],
@@ -35,7 +34,7 @@ const bugs: readonly (readonly [effect: string, ...Edit])[] = [
 /** The model's time is a minute ago, and no lane is deferred until a time that the server has reached. */
 const clockBehindModel: readonly Edit[] = [
   ['claim', /begin/, 'begin clock_ms := clock_ms - 80000;'],
-  ['begin_rosters', /clock_timestamp\(\)/, "($& - interval '80 s')"],
+  ['keep_rosters', /clock_timestamp\(\)/, "($& - interval '80 s')"],
 ]
 
 describe('the rosters', needsPostgres, () => {
@@ -73,7 +72,7 @@ describe('the rosters', needsPostgres, () => {
       claim: (offer) => bed.store.claim(offer),
       changeQueue: (id, change) => bed.store.changeQueue(id, change),
     })
-    const areKept = async (): Promise<boolean> => (await bed.countOf(`@.system where ${latestMarkSql} % 4 = -1`)) > 0
+    const areKept = async (): Promise<boolean> => (await bed.countOf(`@.system where ${beganSql} > 0`)) > 0
     await runJobs(70)
     assert.equal(await areKept(), false)
     {

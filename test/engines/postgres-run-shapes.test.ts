@@ -80,7 +80,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
     }
     const { mock } = t.mock.method(RunWaits.prototype, 'onWritten')
     for (const worker of workers) await bed.write(bed.creation(`second-${worker}`))
-    assert.equal(new Set(mock.calls.flatMap((call) => call.arguments[2])).size, workers.length)
+    assert.equal(new Set(mock.calls.flatMap((call) => call.arguments[1])).size, workers.length)
   })
 
   const briefly: QueueLimits = { ratePerGroup: { calls: 1, perMs: 1 } }
@@ -203,7 +203,8 @@ describe('a job on PostgreSQL', needsPostgres, () => {
       await bed.fill(400, factsOf)
       const beside = await blocksPerJob(runJobs, 8)
       t.diagnostic(`${alone} blocks alone, and ${beside} beside them`)
-      assert(beside < 1.7 * alone, `${alone} blocks became ${beside}`)
+      // Beside so many lanes or groups, the claim is ordered.
+      assert(beside < 2.4 * alone, `${alone} blocks became ${beside}`)
     })
 })
 

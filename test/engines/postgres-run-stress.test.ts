@@ -21,25 +21,19 @@ const bugs: readonly (readonly [effect: string, violation: RegExp, ...edits: Edi
     ['apply_runs', /foreach locked/, `perform pg_advisory_xact_lock(${linesLock}) where random() < 0.5; $&`],
   ],
   [
-    "an ending gets its version without the lines' lock",
-    /Endings were skipped/,
-    [
-      'change_runs',
-      /begin/,
-      `$& is_early := is_early and (changes.queues = '{followed}' and changes.enters_lines is null) is not true;`,
-    ],
-    // Two such endings would otherwise fail on their primary key.
-    ['change_runs', /new_version, nth,/, 'new_version, new.mark,'],
+    "a request that shares the lines' lock waits for the exclusive one",
+    /deadlock/,
+    ['apply_runs', /if is_sharing is null then/, 'if true then'],
   ],
   [
     'a new wait ignores a writer that has already looked for waits',
     /wake-up was lost/,
-    ['change_waits', /perform pg_advisory_xact_lock_shared.*/, ''],
+    ['change_waits', /elsif added is not null/, 'elsif false'],
   ],
   [
-    'a request that has met another wakes no worker',
+    'an unordered request wakes no worker',
     /wake-up was lost/,
-    ['apply_runs', /if effects.woken is not null/, '$& and is_met is not true'],
+    ['write_runs', /if applied.entered is not null or/, 'if'],
   ],
 ]
 

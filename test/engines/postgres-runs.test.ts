@@ -4,7 +4,7 @@ import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import pg from 'pg'
-import { linesLock } from '../../src/engines/postgres/system/commit-order-sql.ts'
+import { linesLock, runsLock } from '../../src/engines/postgres/system/commit-order-sql.ts'
 import { Database, expanded, type Values } from '../../src/engines/postgres/connection/database.ts'
 import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.ts'
 import { Contention } from '../../src/engines/postgres/runs/contention.ts'
@@ -195,35 +195,64 @@ describe('runs on PostgreSQL', needsPostgres, () => {
       }
     })
 
-  it('a start, a claim, a step and a removal whose answers are lost each run once', async () => {
+  /** Loses the answers to so many requests. */
+  async function losing<Result>(bed: PostgresRunBed, losses: number, action: () => Promise<Result>): Promise<Result> {
+    bed.proxy.fateOf = (request) => (isWrite(request) && losses-- > 0 ? 'lose' : undefined)
+    const result = await action()
+    assert.equal(losses, -1)
+    return result
+  }
+
+  it('a start and a claim whose answers are lost run once, and hold up no later write', async () => {
     await using bed = await PostgresRunBed.on(shared)
-    const losing = async <Result>(losses: number, action: () => Promise<Result>): Promise<Result> => {
-      bed.proxy.fateOf = (request) => (isWrite(request) && losses-- > 0 ? 'lose' : undefined)
-      const result = await action()
-      assert.equal(losses, -1)
-      return result
-    }
-    const version = await losing(1, () => bed.write(bed.creation('a'), bed.creation('b')))
-    assert.equal((await bed.read('a')).version, version)
-    const { runs } = await losing(2, () => bed.store.claim(bed.offer({ runsMax: 1 })))
-    const run = await bed.read('a')
-    assert.deepEqual(runs, [{ ...run, parts: undefined }])
-    const mixed = {
-      then: [{ kind: 'put', key: 'k', value: bytes('') }],
-      runs: [changeOf(run, { ...done, expiresMs: 1 })],
-    } as const
-    assert((await losing(1, () => bed.engine.transact(mixed))).succeeded)
-    assert.equal(await losing(1, () => bed.store.removeExpired(1, 10)), 1)
-    assert.deepEqual(await bed.claim(), ['b'])
+    const inDoubt = (losses: number, action: () => Promise<unknown>) =>
+      losing(bed, losses, () => failsWith(action(), 'engine-failed', 'unknown'))
+    await inDoubt(1, () => bed.write(bed.creation('a'), bed.creation('b')))
+    await inDoubt(2, () => bed.store.claim(bed.offer({ runsMax: 1 })))
+    assert.deepEqual([(await bed.read('a')).facts.state, await bed.claim()], ['running', ['b']])
   })
 
-  it('the stored answer of a claim names no key, and still gives the runs in their order', async () => {
+  it('a write of runs and keys whose answer is lost tells its result, and stores no key of a run', async () => {
     await using bed = await PostgresRunBed.on(shared)
-    await bed.start({ 'secret-a': { priority: 2 }, 'secret-b': {}, 'secret-c': { priority: 1 } })
-    let losses = 1
-    bed.proxy.fateOf = (request) => (isWrite(request) && losses-- > 0 ? 'lose' : undefined)
-    assert.deepEqual(keysOf((await bed.store.claim(bed.offer())).runs), ['secret-b', 'secret-c', 'secret-a'])
-    assert.equal(await bed.countOf("@.run_commits where position('secret' in answer) > 0"), 0)
+    await bed.start({ 'secret-a': {} })
+    const conditions = [{ kind: 'absent', key: 'k' }] as const
+    for (const then of [[], [{ kind: 'put', key: 'k', value: bytes('') }]] as const) {
+      const runs = [changeOf(await bed.read('secret-a'), {})]
+      const { version } = await losing(bed, 1, () => bed.engine.transact({ conditions, then, runs }))
+      assert.equal((await bed.read('secret-a')).version, version)
+    }
+    const beside = (): Promise<unknown> =>
+      Promise.all([bed.engine.put('k', bytes('')), failsWith(bed.store.claim(bed.offer()), 'engine-failed', 'unknown')])
+    await losing(bed, 1, beside)
+    assert.equal(await bed.countOf("@.commits where position('secret' in answer) > 0"), 0)
+  })
+
+  it('a plain job waits for no other start or claim, and adds nothing to the log', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await editRoutine(shared, bed.engine, 'apply_runs', /% \d+ = 0/, 'is null')
+    await bed.start({ first: {} })
+    await bed.read('first')
+    const recorded = await bed.countOf('@.run_commits')
+    await using _claimInProgress = await holding(
+      shared,
+      bed,
+      `select pg_advisory_xact_lock_shared(${runsLock}), pg_advisory_xact_lock_shared(${linesLock}) from @.live_runs for update`,
+    )
+    await bed.start({ second: {} })
+    assert.deepEqual(await bed.claim(), ['second'])
+    await bed.change('second', done)
+    assert.equal(await bed.countOf('@.run_commits'), recorded)
+  })
+
+  it('a start that must open its lane begins again if others share the lines', async () => {
+    await using bed = await PostgresRunBed.on(shared)
+    await bed.start({ a: {} })
+    await using obstacle = await holding(shared, bed, `select pg_advisory_xact_lock_shared(${linesLock})`)
+    const starting = bed.start({ b: { priority: 1 } })
+    await untilBlocked(shared, 1)
+    await obstacle[Symbol.asyncDispose]()
+    await starting
+    assert.deepEqual(await bed.claim(), ['a', 'b'])
   })
 
   it('an abandoned claim cannot commit after a later request', async (t) => {
@@ -255,13 +284,14 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual(await bed.claim(), ['last'])
     bed.proxy.fateOf = undefined
     bed.proxy.breakAll()
-    assert.equal((await stopped).runs.length, 20)
+    await failsWith(stopped, 'engine-failed', 'unknown')
+    assert.equal(await bed.countOf("@.live_runs where state = 'running'"), 21)
   })
 
   it("a claim in progress holds up the deletion of its worker's key, but no other key", async () => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: {} })
-    await using obstacle = await holding(shared, bed, 'select from @.live_runs for update')
+    await using obstacle = await holding(shared, bed, `select pg_advisory_xact_lock(${linesLock})`)
     const claiming = bed.store.claim(bed.offer())
     await untilBlocked(shared, 1)
     await bed.other.put('beside', bytes(''))
@@ -360,10 +390,10 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual((await bed.claim()).sort(), ['a', 'b', 'c', 'd'])
   })
 
-  it('a limit that is set while an end waits for the lines does not count its run', async () => {
+  it('a limit that is set during an end does not count its run', async () => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.start({ a: { state: 'running' }, b: {} })
-    await using obstacle = await holding(shared, bed, `select pg_advisory_xact_lock(${linesLock})`)
+    await using obstacle = await holding(shared, bed, 'select from @.live_runs for update')
     const ending = bed.change('a', done)
     await untilBlocked(shared, 1)
     const limiting = bed.other.runs.changeQueue(bed.queue, { kind: 'limit', limits: { concurrency: 1 } })
@@ -377,13 +407,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     await using bed = await PostgresRunBed.on(shared)
     await listen(t, [bed.other])
     const version = await bed.write(bed.creation('a'))
-    await editRoutine(
-      shared,
-      bed.engine,
-      'apply_runs',
-      /insert into \S+run_commits/,
-      'perform pg_advisory_xact_lock(7); $&',
-    )
+    await editRoutine(shared, bed.engine, 'take_ticket', /begin/, '$& perform pg_advisory_xact_lock(7);')
     await using obstacle = await holding(shared, bed, 'select pg_advisory_xact_lock(7)')
     const ending = bed.change('a', done)
     await untilBlocked(shared, 1)
@@ -412,7 +436,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     await using bed = await PostgresRunBed.on(server)
     await bed.start({ a: {} })
     for (let count = 0; count < 6; count++) {
-      await using obstacle = await holding(server, bed, `select pg_advisory_xact_lock(${linesLock})`)
+      await using obstacle = await holding(server, bed, `select pg_advisory_xact_lock(${runsLock})`)
       const claiming = bed.store.claim(bed.offer({ module: 'other' }))
       await untilBlocked(server, 1)
       await obstacle[Symbol.asyncDispose]()
@@ -438,7 +462,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     ]
     for (const [index, learn] of learners.entries()) {
       await bed.other.database.query(
-        'insert into @.run_commits (version, is_async) select max(version) + 1, true from @.run_commits',
+        "insert into @.run_commits (version, is_async) values (nextval('@.run_versions'), true)",
       )
       await learn()
       await learn()
@@ -450,14 +474,14 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     await using bed = await PostgresRunBed.on(shared)
     const [finder, starter] = [await bed.engines.open(), await bed.engines.open()]
     await using standbys = await requireStandbys(shared, 'absent')
-    const starting = bed.isAccepted(bed.creation('a'))
+    const starting = failsWith(bed.write(bed.creation('a')), 'engine-failed', 'unknown')
     await until(async () => (await shared.endWaits('pg_cancel_backend')) === 1)
     await until(async () => (await bed.countOf('@.live_runs')) === 1)
     const calls = [
       starting,
       bed.other.runs.read(['a']).then(keysOf),
       finder.runs.find({}, { by: 'key', runsMax: 1 }).then(keysOf),
-      starter.transact({ then: [], runs: [bed.creation('a')] }).then(({ succeeded }) => succeeded),
+      failsWith(starter.transact({ then: [], runs: [bed.creation('a')] }), 'engine-failed', 'unknown'),
     ]
     for (let round = 0; round < 3; round++) {
       const waiting = until(async () => (await waitingCommits(shared)).length >= 3)
@@ -465,7 +489,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
       await shared.endWaits('pg_cancel_backend')
     }
     await standbys[Symbol.asyncDispose]()
-    assert.deepEqual(await Promise.all(calls), [true, ['a'], ['a'], false])
+    assert.deepEqual(await Promise.all(calls), [undefined, ['a'], ['a'], undefined])
   })
 
   it('runs survive a failover to the synchronous standby, and can be read while the next standby is away', async () => {
@@ -476,7 +500,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     const run = await bed.read('a')
     const standby = await server.failOver()
     const version = await bed.write(changeOf(run, done), bed.creation('b'))
-    await until(async () => (await bed.countOf(`@.settled_version where last_value = ${version}`)) === 1)
+    await until(async () => (await bed.countOf(`@.settled_version where last_value >= ${version}`)) === 1)
     await standby.stop()
     assert.equal((await bed.read('a')).version, version)
   })
@@ -566,7 +590,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     const ended = await bed.change('a', done)
     await within(waiting, 'the wait')
     await until(() => mock.callCount() > 0)
-    assert.equal(mock.calls[0]?.arguments[0].split(',')[0], String(ended))
+    assert(Number(mock.calls[0]?.arguments[0].split(',')[0]) > ended)
   })
 
   it('parked queues give their runs when those are due, and when a new one comes', async () => {
@@ -593,7 +617,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     assert.deepEqual(await bed.claim({ runsMax: 2 }), ['mail0', 'mail1'])
   })
 
-  it('tidying forgets old answers, endings and idle groups, and keeps what limits need', async () => {
+  it('tidying forgets old endings and idle groups, and keeps what limits need', async () => {
     await using bed = await PostgresRunBed.on(shared)
     await bed.limit({ perGroup: 1 })
     await bed.store.changeQueue(bed.queue, {
@@ -609,12 +633,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
     await bed.other.database.query('call @.tidy_runs(0)')
     assert.equal((await bed.store.endings(bed.queue, cursor)).endings.length, 3)
     await bed.other.database.query(`call @.tidy_runs(${hourMs})`)
-    for (const rows of [
-      "@.tallies where group_id = 'idle'",
-      "@.heads where group_id = 'idle'",
-      '@.endings',
-      '@.run_commits where answer is not null',
-    ])
+    for (const rows of ["@.tallies where group_id = 'idle'", "@.heads where group_id = 'idle'", '@.endings'])
       assert.equal(await bed.countOf(rows), 0, rows)
     await failsWith(bed.store.endings(bed.queue, cursor), 'compacted')
     await bed.start({ f: { group: 'slow' }, g: { group: 'busy' }, h: { group: 'idle' } })

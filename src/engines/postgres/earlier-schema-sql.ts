@@ -8,7 +8,7 @@
 import { conversionKey } from '../../platform/carried-runs.ts'
 import { firstFormat, systemFormat } from '../system-format.ts'
 import { latestSql, commitLock } from './system/commit-order-sql.ts'
-import { runTableNames, runTables } from './runs/tables-sql.ts'
+import { requestTypes, runTableNames, runTables } from './runs/tables-sql.ts'
 import { withLoginPath } from './system/settings-sql.ts'
 import { refuseEarlierSql } from './staging/staging-table.ts'
 
@@ -80,6 +80,9 @@ if stored_format = ${firstFormat} then
   ${copyGrantsSql}
 else
   alter type @.run_write add attribute if_never_staged bool;
+  execute $types$${requestTypes}$types$;
+  alter table @.run_commits drop writer, drop seq, drop answer;
+  alter table @.version_gaps add after_record bigint;
 end if;`)}`
 
 export const endRaisingSql: string = `

@@ -54,7 +54,7 @@ const closeMsMax = 5_000
 /** Other processes are told this soon that the standby has a commit of runs. Until then, each finds it out with a commit. */
 const confirmationMs = 100
 /** The writer of each such version tidies, since no process may call `tidy`. It is odd, as requests often take two. */
-const versionsPerTidying = 50_001
+const versionsPerTidying = 50_021
 
 export interface PostgresOptions extends SchemaOptions {
   readonly address: string
@@ -157,10 +157,11 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
         if (isUnconfirmed) void this.#system.confirm(database, reportAs(this, 'confirm its commits', engineOutage))
         this.#watches.onWritten(news, rounds)
       },
-      (version, wakeHashes, offers, hasStandby) => {
+      (ticket, wakeHashes, offers, hasStandby) => {
         if (hasStandby) this.#confirmation ??= setTimeout(() => this.#confirmRuns(), confirmationMs).unref()
-        if (wakeHashes.length > 0 && version % versionsPerTidying === 0) void this.#tidyRuns()
-        this.#waits.onWritten(version, wakeHashes, offers)
+        if (ticket !== undefined && ticket % versionsPerTidying === 0) void this.#tidyRuns()
+        if (wakeHashes === undefined) this.#waits.checkAgain()
+        else this.#waits.onWritten(wakeHashes, offers)
       },
     )
     this.#waits = new RunWaits(

@@ -1,5 +1,5 @@
 /** The run store on PostgreSQL. Its writes wait in the engine's queue, and its reads use the engine's connections. */
-import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Condition } from '../../platform/engine.ts'
 import {
@@ -33,16 +33,15 @@ import { type Database, expanded } from './connection/database.ts'
 import { type Asked, ReadBatches } from './system/read-batches.ts'
 import type { StoredSystem } from './system/stored-system.ts'
 import { Answer, byteasOrNull } from './system/binary-values.ts'
-import type { WriteQueue } from './keys/write-queue.ts'
+import { lostAnswer, type WriteQueue } from './keys/write-queue.ts'
 import type { Answered } from './keys/write-request.ts'
 import { byteSearchQuery, searchedPieceOf } from './runs/byte-search-sql.ts'
 import { type Command, queueCommand } from './runs/request-commands.ts'
 import { claimableQuery } from './runs/claimable-sql.ts'
 import { firstExpiryQuery } from './runs/expiry-sql.ts'
 import type { KnownOffer } from './runs/known-offers.ts'
-import { wakeHashOf } from './runs/run-wake-hashes.ts'
 import { type Caller, divide, mayMerge, merged } from './runs/merged-claims.ts'
-import { allPartsQuery, claimedQuery, bound, endingsQuery, endOf, limitOf, type Query } from './runs/packed-queries.ts'
+import { allPartsQuery, bound, endingsQuery, endOf, limitOf, type Query } from './runs/packed-queries.ts'
 import { type PackedQueue, queuesQuery, settingsOf } from './runs/postgres-queue-rows.ts'
 import { indexedName, jsonBytes, jsonNumber } from './runs/run-parameters.ts'
 import { type ClaimedRun, entriesOf, namedPartsOf, partsOf } from './runs/run-columns.ts'
@@ -106,15 +105,15 @@ export class PostgresRunStore implements RunStore {
     this.#engine.checkOpen()
     const batch = this.#batches.open()
     const index = batch.ranges.push({ key: jsonBytes(indexedName(key)), ...packedRange(range) }) - 1
-    return partsOf(new Fields((await batch.promise).pages[index]))
+    return this.#seen(partsOf(new Fields((await batch.promise).pages[index])))
   }
 
   async allParts(after: PartName | undefined, partsMax: number): Promise<readonly (RunPart & PartName)[]> {
-    return namedPartsOf((await this.#query(allPartsQuery(after, partsMax))).packed)
+    return namedPartsOf(await this.#query(allPartsQuery(after, partsMax)))
   }
 
   async find(filter: RunSelector, page: RunPage): Promise<readonly RunEntry[]> {
-    const runs = entriesOf(await this.#search(findQuery(filter, page)))
+    const runs = this.#seen(entriesOf(await this.#search(findQuery(filter, page))))
     const lastKey = runs[page.runsMax - 1]?.key
     if (page.by !== 'key' || lastKey === undefined || indexedName(lastKey) === lastKey) return runs
     const sorted = entriesOf(await this.#search(findQuery(filter, page, lastKey)))
@@ -169,7 +168,7 @@ export class PostgresRunStore implements RunStore {
     const found = new Map<string, QueueSettings>()
     for (let first = 0; first < ids.length; first += queuesPerQuery) {
       const some = ids.slice(first, first + queuesPerQuery)
-      const { packed } = await this.#query(queuesQuery(some))
+      const packed = await this.#query(queuesQuery(some))
       for (const queue of recordsOf<PackedQueue>(packed)) found.set(queue[0].toString(), settingsOf(queue))
     }
     return ids.map((id) => found.get(id) ?? { limits: {}, groupLimits: [], pausedUntilMs: undefined })
@@ -183,9 +182,9 @@ export class PostgresRunStore implements RunStore {
     queue: string,
     cursor?: number,
   ): Promise<{ readonly endings: readonly Ending[]; readonly cursor: number }> {
-    const { version, packed } = await this.#query(endingsQuery(queue, cursor))
-    const [followedMs = 0, keptAfter = Infinity, pageEnd, page] =
-      recordsOf<[number, number, number?, Buffer?]>(packed)[0] ?? []
+    const packed = await this.#query(endingsQuery(queue, cursor))
+    const [followedMs = 0, keptAfter = Infinity, next = 0, page] =
+      recordsOf<[number, number, number, Buffer?]>(packed)[0] ?? []
     if (cursor !== undefined && cursor < keptAfter)
       throw new CardumenError(
         'compacted',
@@ -193,14 +192,14 @@ export class PostgresRunStore implements RunStore {
       )
     if (followedMs < endingsKeptMs) {
       await this.#execute({ kind: 'follow', id: jsonBytes(queue) })
-      if (cursor === undefined) return { endings: [], cursor: this.#engine.system.seenVersion }
+      if (cursor === undefined) return await this.endings(queue)
     }
     const endings = recordsOf<[Buffer, FinishedState, number]>(page).map(([key, state, atMs]) => ({
       key: key.toString(),
       state,
       atMs,
     }))
-    return { endings, cursor: pageEnd ?? version }
+    return { endings, cursor: Math.max(next, cursor ?? 0) }
   }
 
   until(subject: Subject, signal: Signal): Promise<void> {
@@ -219,19 +218,18 @@ export class PostgresRunStore implements RunStore {
     known.wokenVersion = 0
     try {
       const { answer, claimed } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
-      const { version, retryMs, visits, hasLimits, isExhausted, engineMs } = claimAnswerOf(answer)
+      const { version, retryMs, end, count, hasLimits, isExhausted, engineMs } = claimAnswerOf(answer)
       if (engineMs !== undefined) onTime({ sentMs, engineMs, receivedMs: monotonicMs() })
-      known.claimedVersion = version ?? system.seenVersion
+      known.claimedVersion = version ?? system.seenRecord
       known.retryMs = retryMs
-      const found = claimed ?? (await this.#readClaimed(visits))
-      const runs = inTurns(visits, found)
-      const isWhole = runs.length === visits.reduce((sum, { count }) => sum + count, 0)
+      if (claimed === undefined && count > 0) throw lostAnswer()
+      const runs = inTurns(claimed?.slice(end - count, end) ?? [])
       const hasRoom = hasLeftRoom(offer, { runs, isExhausted })
       known.isOutOfWork = !hasLimits && offer.isAhead !== true && hasRoom && retryMs > offer.nowMs
-      divide(callers, runs, isWhole ? retryMs : -Infinity, {
+      divide(callers, runs, retryMs, {
         ...(!hasLimits && waits.listener !== undefined && { isUnlimited: true }),
         ...(hasLimits && offer.isAhead === true && { hasMetLimits: true }),
-        ...(isExhausted && isWhole && { isExhausted }),
+        ...(isExhausted && { isExhausted }),
       })
     } catch (error) {
       for (const { reject } of callers) reject(error)
@@ -245,30 +243,22 @@ export class PostgresRunStore implements RunStore {
     return this.#engine.writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
   }
 
-  /** The stored answer of a repeated claim has only the versions and wake hashes of its runs. */
-  async #readClaimed(visits: readonly Visit[]): Promise<ClaimedRun[]> {
-    if (visits.length === 0) return []
-    try {
-      const { packed } = await this.#query(claimedQuery(visits.map(({ version }) => version)))
-      const found = Map.groupBy(entriesOf(packed), ({ version, key }) => `${version} ${wakeHashOf(key)}`)
-      const names = visits.flatMap(({ version, wakeHashes }) =>
-        Array.from(wakeHashes, (wakeHash) => `${version} ${wakeHash}`),
-      )
-      return names.flatMap((name) => found.get(name) ?? []).map((run) => ({ ...run, parts: undefined }))
-    } catch (error) {
-      throw isCardumenError(error) ? restated(error, { executed: 'unknown' }) : error
-    }
-  }
-
   async #read({ keys, ranges }: Asked<object>): Promise<Found> {
     const { system, database } = this.#engine
     const values = [byteasOrNull(Array.from(keys, indexedName)), ranges.length > 0 ? JSON.stringify(ranges) : null]
-    const [version, live, ended, pages = []] = await system.readRuns<[number, Buffer?, Buffer?, Buffer[]?]>(
+    const [, version, live, ended, pages = []] = await system.readRuns<[number, number, Buffer?, Buffer?, Buffer[]?]>(
       database,
       'select @.read_runs($1,$2,$3,$4,$5) answer',
       values,
     )
-    return { version, runs: new Map([...entriesOf(live), ...entriesOf(ended)].map((run) => [run.key, run])), pages }
+    const runs = [...this.#seen(entriesOf(live)), ...this.#seen(entriesOf(ended))]
+    return { version, runs: new Map(runs.map((run) => [run.key, run])), pages }
+  }
+
+  /** Notes their versions, so that the engine ends if a failover loses one. */
+  #seen<Items extends readonly { readonly version: number }[]>(items: Items): Items {
+    for (const { version } of items) this.#engine.system.seeVersion(version)
+    return items
   }
 
   async #search(query: Query): Promise<Buffer | undefined> {
@@ -281,28 +271,22 @@ export class PostgresRunStore implements RunStore {
     return packed
   }
 
-  async #query(query: Query): Promise<{ readonly version: number; readonly packed: Buffer | undefined }> {
+  async #query(query: Query): Promise<Buffer | undefined> {
     const { system, database, checkOpen } = this.#engine
     checkOpen()
     const { sql, values } = bound(query, 3)
     const whole = `select record_send(row(@.shown_version($1, $2, $3), (select string_agg(packed, '') from (${sql}) found))) answer`
-    const [version, packed] = await system.readRuns<[number, Buffer?]>(database, whole, values, true)
-    return { version, packed }
+    const [, packed] = await system.readRuns<[number, Buffer?]>(database, whole, values, true)
+    return packed
   }
-}
-
-/** The runs that a claim has taken from one queue at once. No other claim has their version. */
-interface Visit {
-  readonly version: number
-  readonly count: number
-  /** The wake hashes of the runs, in the order of the choice. */
-  readonly wakeHashes: ReadonlySet<number>
 }
 
 interface ClaimAnswer {
   readonly version: number | undefined
   readonly retryMs: number
-  readonly visits: readonly Visit[]
+  /** Its runs are the last `count` before this position, among those that the request has claimed. */
+  readonly end: number
+  readonly count: number
   readonly hasLimits: boolean
   readonly isExhausted: boolean
   /** The server's time, if the worker's was ahead of it. */
@@ -312,27 +296,20 @@ interface ClaimAnswer {
 /** A claim whose worker is gone has no answer. */
 function claimAnswerOf(packed: Buffer | undefined): ClaimAnswer {
   if (packed === undefined)
-    return { version: undefined, retryMs: Infinity, visits: [], hasLimits: false, isExhausted: false }
+    return { version: undefined, retryMs: Infinity, end: 0, count: 0, hasLimits: false, isExhausted: false }
   const answer = new Answer(packed)
   const version = answer.number()
   const retryMs = answer.number()
+  const end = answer.int()
+  const count = answer.int()
   const flags = answer.int()
-  const hasLimits = (flags & 1) !== 0
-  const isAhead = (flags & 2) !== 0
-  const isExhausted = (flags & 4) !== 0
-  const engineMs = isAhead ? answer.number() : undefined
-  const visits: Visit[] = []
-  while (answer.hasMore) visits.push({ version: answer.number(), count: answer.int(), wakeHashes: answer.intSet() })
-  return { version, retryMs, visits, hasLimits, isExhausted, engineMs }
+  const engineMs = answer.hasMore ? answer.number() : undefined
+  return { version, retryMs, end, count, isExhausted: (flags & 1) !== 0, hasLimits: (flags & 2) !== 0, engineMs }
 }
 
-/**
- * Leaves out a run that has changed since its claim. The server takes several turns of a queue at once, so this restores the
- * order of one run from each.
- */
-function inTurns(visits: readonly Visit[], found: readonly ClaimedRun[]): ClaimedRun[] {
-  const runs = found.filter((run) => visits.some(({ version }) => version === run.version))
-  if (visits.length <= 1) return runs
+/** The server takes several turns of a queue at once, so this restores the order of one run from each. */
+function inTurns(runs: readonly ClaimedRun[]): readonly ClaimedRun[] {
+  if (runs.every(({ version }) => version === runs[0]?.version)) return runs
   const queues = Map.groupBy(runs, ({ facts }) => (facts.isExempt ? '' : facts.queue))
   const turns = [...queues.values()].flatMap((ofQueue) => ofQueue.map((run, turn) => ({ run, turn })))
   return turns.sort((left, right) => left.turn - right.turn).map(({ run }) => run)

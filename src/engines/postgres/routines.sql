@@ -261,13 +261,12 @@ end $$;
 -- "steps" has the indexes of the writes, topic by topic. Those of a topic are followed by its negated index in
 -- "all_topics".
 -- A write without a value is a deletion. "recreated" has the writes whose transaction has deleted their key before.
--- "attempt" is 2 if this request may have run before, 3 if that was long ago, 1 if an earlier one may still run, and
--- otherwise 0.
+-- "attempt" is 2 if this request may have run before, 1 if an earlier one may still run, and otherwise 0.
 -- "run_rounds" has what each round does to runs. "runs/request-sql.ts" executes that.
 -- The request's revisions follow "first". "unflushed" is set if it must commit asynchronously.
 create function @.apply(
-  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
+  run_rounds @.request_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
   condition_owners int[], condition_keys bytea[], condition_codes bigint[], condition_values bytea[],
   get_owners int[], get_keys bytea[], write_owners int[], write_keys bytea[], write_long_keys bytea[],
   write_values bytea[], write_leases bigint[], recreated int[], out answer bytea, out said text, out first bigint, out unflushed bigint, out of_runs bytea
@@ -295,18 +294,23 @@ declare
   touched text[];
   topics text;
   last_version bigint;
-  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   effects @.run_effects;
-  run_round @.run_round;
-  written_version bigint;
-  own_offers bigint[];
+  changes @.request_round;
+  is_ordered bool;
+  is_awaited bool;
+  ticket bigint;
+  wakes @.wakes;
+  first_version bigint;
+  is_review bool;
+  entered @.lane_entry[];
   has_restarted bool;
   ignored text;
 begin
   if run_rounds is not null then
+    is_ordered := true;
     is_met := not pg_try_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
     if is_met then
       ignored := pg_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
@@ -338,21 +342,28 @@ begin
     end if;
   end if;
   if run_rounds is not null then
-    select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
-      latest.is_async and latest.version > seen_version,
-      latest.version < seen_version
-      or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-    into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
+    select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+      latest.is_async and latest.version > seen_runs[1] as is_async,
+      latest.version < seen_runs[1]
+      or exists (
+        select from @.version_gaps
+        where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+            then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end)
+      )
+      or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+          then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
+    into last_version, calm_version, is_unflushed, is_version_lost
     from @.run_commits latest
     order by latest.version desc
     limit 1;
     if is_version_lost then
-      raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
+      raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
     end if;
-    effects := (last_version, null, kept_marks, null, null, '{}')::@.run_effects;
-    if kept_marks is not null then
+    effects.version := pg_sequence_last_value('@.run_versions'::regclass);
+    if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
       perform set_config('cardumen.expects_dead_rows', 'on', true);
     end if;
+    first_version := effects.version;
   end if;
   if seen < head then
     perform from @.gaps where before > seen and after < seen;
@@ -368,28 +379,11 @@ begin
     from @.commits earlier
     where writer = me and seq >= number
     order by seq;
-    if found or attempt >= 2 then
-      if not found and run_rounds is not null then
-        select seq, earlier.answer
-        into latest_number, answer
-        from @.run_commits earlier
-        where earlier.version > seen_version and writer = me and seq >= number
-        order by earlier.version;
-      end if;
-      if latest_number > number then
-        raise 'a later request has overtaken it' using errcode = 'CD003';
-      end if;
-      if answer is null
-        and (
-          found
-          or (write_owners is not null or run_rounds is null) and seen < done
-          or run_rounds is not null
-          and attempt = 3
-          and greatest(seen_version, 1) < (select min(version) from @.run_commits)
-        )
-      then
-        raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
-      end if;
+    if latest_number > number then
+      raise 'a later request has overtaken it' using errcode = 'CD003';
+    end if;
+    if answer is null and (found or attempt >= 2 and seen < done) then
+      raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
     end if;
     if answer is not null then
       topics := '';
@@ -399,8 +393,7 @@ begin
       if is_async or is_unflushed then
         unflushed := head;
       end if;
-      effects.claimed := null;
-      of_runs := record_send(row(effects.version, effects.marks, own_offers, wake_turn, effects.claimed));
+      of_runs := record_send(row(last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed));
       return;
     end if;
   end if;
@@ -408,6 +401,7 @@ begin
   answer := '';
   for round in 1 .. cardinality(ends) - 3 by 3 loop
     declare
+      written_version bigint;
       failed int[];
       lost int[];
       puts int[];
@@ -431,7 +425,7 @@ begin
         );
       end if;
       if run_rounds is not null then
-        run_round := run_rounds[round / 3 + 1];
+        changes := run_rounds[round / 3 + 1];
         if write_leases is not null then
           lost := array(
             select abs(write_owners[nth])
@@ -441,15 +435,15 @@ begin
               and not exists (select from @.leases where id = write_leases[nth])
           );
         end if;
-        if run_round.changes is distinct from null then
-          effects := @.change_runs(effects, run_round.changes, failed, lost, false);
+        if changes.writes is not null and written_version is null then
+          effects := @.change_runs(effects, changes, failed, lost);
           failed := effects.failed;
           written_version := effects.version;
         end if;
-        if run_round.commander is not null and run_round.commander = any(failed) is not true then
+        if changes.commander is not null and changes.commander = any(failed) is not true then
           effects := case
-            when run_round.command is null then @.claim(effects, run_round.offer)
-            else @.run_command(effects, run_round.command::jsonb)
+            when changes.command is null then @.claim(effects, changes.offer, is_review is true)
+            else @.run_command(effects, changes.command::jsonb)
           end;
         end if;
         answer := answer || int4send(5) || @.num(written_version) || @.sized(effects.answer);
@@ -533,81 +527,64 @@ begin
       fresh := greatest(fresh, head + 1);
     end;
   end loop;
+  -- The answer is stored under a revision, with which it is trimmed.
+  if head = first and effects.version > first_version then
+    head := coalesce(base, head) + 1;
+  end if;
   if head > first or attempt > 0 then
     insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer);
   end if;
   if run_rounds is not null then
-    if effects.version > last_version then
+    if effects.version > first_version or effects.woken is not null then
+      is_async := is_async or current_setting('synchronous_standby_names') <> '';
       ignored := pg_advisory_xact_lock(1128354377, '@.kv'::regclass::oid::int);
-      perform from @.run_waits where mark = any(effects.marks) and listener <> me;
-      if found then
-        perform case
-          when pg_notification_queue_usage() < 0.5
-            then pg_notify('cardumen_' || listener, concat_ws(',', effects.version, case when length(news) < 7900 then news end))
-        end
-        from (
-          select listener, string_agg(mark::text, ',') as news
-          from @.run_waits
-          where mark = any(effects.marks) and listener <> me
-          group by listener
-        ) grouped;
-        is_async := true;
+      -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
+      ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
+      if is_ordered or is_awaited then
+        if exists (select from @.run_waits where mark = any(effects.marks) and listener <> me) then
+          perform case
+            when pg_notification_queue_usage() < 0.5
+              then pg_notify('cardumen_' || listener, concat_ws(',', ticket, case when length(news) < 7900 then news end))
+          end
+          from (
+            select listener, string_agg(mark::text, ',') as news
+            from @.run_waits
+            where mark = any(effects.marks) and listener <> me
+            group by listener
+          ) grouped;
+          is_async := true;
+        end if;
       end if;
-      if effects.woken is not null then
-        declare
-          woken @.lanes;
-          previous bytea;
-          offers @.idle_offers[];
-          chosen @.idle_offers;
-          asleep int;
-        begin
-          foreach woken in array effects.woken loop
-            if substring(woken.id, 5) is distinct from substring(previous, 5) then
-              previous := woken.id;
-              if current_setting('cardumen.expects_dead_rows', true) = 'on' then
-                offers := array(
-                  select idle
-                  from @.offers_of(woken) idle
-                  where work_mark = woken.work_mark and is_idle and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
-                    and (woken.route = any((scope).routes)) = (scope).has_only_routes)
-                );
+      if is_ordered then
+        if effects.woken is not null then
+          declare
+            lane @.lanes;
+            entry @.lane_entry;
+          begin
+            foreach lane in array effects.woken loop
+              if (lane.queue, lane.module, lane.route) = (entry.queue, entry.module, entry.route) then
+                entry.count := entry.count + 1;
+                entered[cardinality(entered)] := entry;
               else
-                offers := array(
-                  select idle
-                  from @.idle_offers idle
-                  where work_mark = woken.work_mark and is_idle and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
-                    and (woken.route = any((scope).routes)) = (scope).has_only_routes)
-                );
+                entry := (lane.work_mark, lane.module, lane.queue, lane.route, 1, null, null, null)::@.lane_entry;
+                entered := entered || entry;
               end if;
-              asleep := cardinality(offers);
-            end if;
-            while asleep > 0 loop
-              asleep := asleep - 1;
-              wake_turn := wake_turn + 1;
-              chosen := offers[1 + wake_turn % cardinality(offers)];
-              perform from @.kv where k = chosen.present_key;
-              continue when not found;
-              if chosen.listener = me then
-                own_offers := own_offers || chosen.id;
-              else
-                ignored := case
-                  when pg_notification_queue_usage() < 0.5
-                    then pg_notify('cardumen_' || chosen.listener, concat_ws(',', effects.version, chosen.id))
-                end;
-                is_async := true;
-              end if;
-              exit;
             end loop;
-          end loop;
-        end;
+            effects.woken := null;
+          end;
+        end if;
+        if entered is not null then
+          wakes := @.wake_workers(entered, null, me, wake_turn, ticket::text);
+          entered := null;
+        end if;
+        is_async := (is_async or wakes.has_notified or cardinality(effects.marks) > 5) is true;
       end if;
-      is_async := is_async or current_setting('synchronous_standby_names') <> '' or (cardinality(effects.marks) > 5) is true;
-      insert into @.run_commits (version, writer, seq, calm_since, is_async, marks, answer)
-      values (effects.version, me, number, calm_version, is_async, effects.marks, answer);
+      insert into @.run_commits (version, calm_since, is_async, marks) values (ticket, calm_version, is_async, effects.marks);
+      last_version := ticket;
     else
       is_async := is_async or is_unflushed;
     end if;
-    of_runs := record_send(row(effects.version, effects.marks, own_offers, wake_turn, effects.claimed));
+    of_runs := record_send(row(last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed)) || coalesce(record_send(wakes), '');
   end if;
   if attempt > 0 then
     update @.run_commits set calm_since = version + 1 where version = (select version from @.run_commits order by version desc limit 1);
@@ -629,8 +606,8 @@ end $$;
 -- Answers with the revision that the request's own follow, whether there is a standby, the parts of the rounds, and its
 -- effects on runs.
 create procedure @.write(
-  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
+  run_rounds @.request_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
   condition_owners int[], condition_keys bytea[], condition_codes bigint[], condition_values bytea[],
   get_owners int[], get_keys bytea[], write_owners int[], write_keys bytea[], write_long_keys bytea[],
   write_values bytea[], write_leases bigint[], recreated int[], inout answer bytea) language plpgsql as $$
@@ -646,7 +623,7 @@ begin set local search_path = pg_catalog, pg_temp;
       call @.begin_write(seen);
     end if;
     applied := @.apply(
-      system_id, seen, me, number, attempt, seen_version, wake_turn,
+      system_id, seen, me, number, attempt, seen_runs, wake_turn,
       run_rounds, expects_others, marks, ends, steps, all_topics,
       condition_owners, condition_keys, condition_codes, condition_values,
       get_owners, get_keys, write_owners, write_keys, write_long_keys,
@@ -1062,8 +1039,8 @@ end $$;
 
 -- "write", for the connection of renewals.
 create procedure @.write_within(wait_ms int,
-  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
+  run_rounds @.request_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
   condition_owners int[], condition_keys bytea[], condition_codes bigint[], condition_values bytea[],
   get_owners int[], get_keys bytea[], write_owners int[], write_keys bytea[], write_long_keys bytea[],
   write_values bytea[], write_leases bigint[], recreated int[], inout answer bytea) language plpgsql as $$
@@ -1072,7 +1049,7 @@ begin set local search_path = pg_catalog, pg_temp;
     call @.begin_write(seen);
     perform set_config('lock_timeout', wait_ms::text, true);
     call @.write(
-      system_id, seen, me, number, attempt, seen_version, wake_turn,
+      system_id, seen, me, number, attempt, seen_runs, wake_turn,
       run_rounds, expects_others, marks, ends, steps, all_topics,
       condition_owners, condition_keys, condition_codes, condition_values,
       get_owners, get_keys, write_owners, write_keys, write_long_keys,
@@ -1080,31 +1057,41 @@ begin set local search_path = pg_catalog, pg_temp;
   end;
 end $$;
 
--- Returns the latest version to a reader, whose transaction then ends only when that is durable. It refuses like
+create function @.has_restarted() returns bool language plpgsql stable as $$
+begin
+  return (select incarnation <> @.incarnation() from @.system limit 1);
+end $$;
+
+-- Returns the latest row of the log to a reader, whose transaction then ends only when that is durable. It refuses like
 -- "head".
-create function @.shown_version(system_id text, seen bigint, seen_version bigint)
+create function @.shown_version(system_id text, seen bigint, seen_runs bigint[])
 returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 declare
   last_version bigint;
-  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   head bigint := @.head(system_id, seen);
 begin
-  select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
-    latest.is_async and latest.version > seen_version,
-    latest.version < seen_version
-    or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-  into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
+  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+    latest.is_async and latest.version > seen_runs[1] as is_async,
+    latest.version < seen_runs[1]
+    or exists (
+      select from @.version_gaps
+      where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+          then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end)
+    )
+    or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+        then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
+  into last_version, calm_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
   if is_version_lost then
-    raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
+    raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
   end if;
   if (is_unflushed or current_setting('synchronous_standby_names') <> '')
-    and last_version > greatest(seen_version, pg_sequence_last_value('@.settled_version'), 1)
+    and last_version > greatest(seen_runs[1], pg_sequence_last_value('@.settled_version'), 1)
   then
     perform @.flush();
   end if;
@@ -1112,10 +1099,9 @@ begin
 end $$;
 
 -- Records that the standby has this version, unless a failover has lost it.
-create function @.confirm_version(system_id text, seen bigint, seen_version bigint) returns bytea language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+create function @.confirm_version(system_id text, seen bigint, seen_runs bigint[]) returns bytea language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 declare
   last_version bigint;
-  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
@@ -1124,20 +1110,26 @@ begin
     raise insufficient_privilege;
   end if;
   perform @.head(system_id, seen);
-  select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
-    latest.is_async and latest.version > seen_version,
-    latest.version < seen_version
-    or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-  into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
+  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+    latest.is_async and latest.version > seen_runs[1] as is_async,
+    latest.version < seen_runs[1]
+    or exists (
+      select from @.version_gaps
+      where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+          then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end)
+    )
+    or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+        then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
+  into last_version, calm_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
   if is_version_lost then
-    raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
+    raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
   end if;
-  perform setval('@.settled_version', greatest(seen_version, pg_sequence_last_value('@.settled_version')));
+  perform setval('@.settled_version', greatest(seen_runs[1], pg_sequence_last_value('@.settled_version')));
   perform set_config('synchronous_commit', 'off', true);
-  return record_send(row(seen_version));
+  return record_send(row(seen_runs[1]));
 end $$;
 
 -- Concurrent starts may share a version, so their ids come from here. The grant serves roles that have rights only on
@@ -1159,27 +1151,44 @@ end $$;
 
 select @.skip_run_ids() where pg_sequence_last_value('@.run_ids'::regclass) is null;
 
+create sequence if not exists @.run_versions;
+create sequence if not exists @.last_ticket;
+grant select, usage on @.run_versions to public;
+grant select on @.last_ticket to public;
+select pg_catalog.setval('@.run_versions', (select version from @.run_commits order by version desc limit 1)) where pg_sequence_last_value('@.run_versions'::regclass) is null;
+
+-- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. Of two
+-- callers at once, the one that sets the sequence last sees the other's ticket.
+create function @.take_ticket() returns bigint language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+  ticket bigint := nextval('@.run_versions');
+begin
+  while setval('@.last_ticket', pg_sequence_last_value('@.run_versions'::regclass)) < pg_sequence_last_value('@.run_versions'::regclass) loop
+  end loop;
+  return ticket;
+end $$;
+
+-- Makes all later versions greater than this number, and than all earlier ones. Returns the new row of the log.
+create function @.raise_versions(above bigint) returns bigint language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+  if not has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@.live_runs', 'update') then
+    raise insufficient_privilege;
+  end if;
+  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int), setval('@.rosters_began', 0);
+  above := setval('@.run_versions', greatest(above, (select version from @.run_commits order by version desc limit 1) + 1, pg_sequence_last_value('@.run_versions'::regclass) + 1));
+  insert into @.run_commits (version) values (above);
+  return above;
+end $$;
+
 -- Skips the versions that a lost primary may have given out. The caller has the turn.
 create function @.skip_versions() returns void language sql set search_path = pg_catalog, pg_temp as $$
 select @.skip_run_ids();
-with gap as (
-  insert into @.version_gaps
-  select version, version + least(268435456, 20000 * (60 + greatest(0, extract(epoch from clock_timestamp() - at))))::bigint
-  from @.run_commits
-  where version = (select version from @.run_commits order by version desc limit 1)
-  returning before
-)
-insert into @.run_commits (version)
-select before
-from gap;
+insert into @.version_gaps
+select greatest(version, pg_sequence_last_value('@.last_ticket'::regclass)), @.raise_versions(greatest(version, pg_sequence_last_value('@.run_versions'::regclass)) + least(268435456, 20000 * (60 + greatest(0, extract(epoch from clock_timestamp() - at))))::bigint),
+version
+from @.run_commits
+where version = (select version from @.run_commits order by version desc limit 1);
 $$;
-
--- Makes all later versions greater than this number.
-create function @.raise_versions(above bigint) returns void language plpgsql as $$
-begin
-  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
-  insert into @.run_commits (version) select above where above > (select version from @.run_commits order by version desc limit 1);
-end $$;
 
 -- Empties the store. A client that has seen any earlier version finds its history lost.
 create function @.clear_runs() returns void language plpgsql as $$
@@ -1187,13 +1196,12 @@ declare
   next_version bigint;
 begin
   perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
-  if (select incarnation from @.system) <> @.incarnation() then
+  if @.has_restarted() then
     perform @.skip_versions();
   end if;
   next_version := (select version from @.run_commits order by version desc limit 1) + 1;
   truncate @.live_runs, @.ended_runs, @.run_inputs, @.run_parts, @.queues, @.group_limits, @.lanes, @.heads, @.tallies, @.endings, @.run_commits, @.version_gaps, @.idle_offers, @.run_waits;
-  insert into @.run_commits (version) values (next_version);
-  insert into @.version_gaps values (0, next_version);
+  insert into @.version_gaps values (0, @.raise_versions(next_version));
 end $$;
 
 -- Removes some of the tallies that nothing needs any more, and returns whether more may be left.
@@ -1212,7 +1220,7 @@ begin
   return forgotten = 1000;
 end $$;
 
--- Removes some old answers, endings, groups and waits. The large deletions do not hold the runs' lock. "ahead_ms" moves
+-- Removes some old rows of the log, endings, groups and waits. The large deletions do not hold the runs' lock. "ahead_ms" moves
 -- the clock forward. The caller repeats it with the next "turn" while "has_more" is set, since a "statement_timeout"
 -- covers all transactions of one call.
 create procedure @.tidy_runs(ahead_ms float8, turn int default 0, inout has_more bool default null)
@@ -1247,10 +1255,6 @@ begin set local search_path = pg_catalog, pg_temp;
       )
     );
     get diagnostics commit_count = row_count;
-    -- An answer may name keys, which a quiet system must not keep.
-    update @.run_commits
-    set answer = null
-    where version <= last_version and answer is not null and at < clock - interval '240000 ms';
     delete from @.run_waits
     where ctid = any(array(
       select ctid from @.run_waits where at < clock - interval '360000 ms' for update skip locked
@@ -1464,9 +1468,8 @@ begin
     )
     returning *
     into entered;
-  elsif not entered.is_grouped and run.age < entered.floor
-      or entered.wake_ms is not null and (not entered.is_waiting or run.due_ms < entered.wake_ms)
-  then
+  elsif (not entered.is_grouped and run.age < entered.floor
+    or entered.wake_ms is not null and (not entered.is_waiting or run.due_ms < entered.wake_ms)) then
     update @.lanes
     set floor = case when is_grouped then floor else least(floor, substring(run.age, 1, 17)) end, wake_ms = null
     where ctid = (select ctid from @.lanes where queue = entered.queue and id between run.lane and run.lane order by id desc limit 1);
@@ -1977,20 +1980,23 @@ begin
   perform @.apply_moves(moves, new_version, clock_ms);
 end $$;
 
+create sequence if not exists @.rosters_began minvalue 0;
+grant select on @.rosters_began to public;
+
 -- The result has no version if the work has no such roster.
-create function @.roster_of(effects @.run_effects, kind bytea, of_module bytea) returns @.tallies language plpgsql as $$
+create function @.roster_of(kind bytea, of_module bytea) returns @.tallies language plpgsql as $$
 declare
   roster @.tallies;
 begin
-  if (effects.marks[1] % 4 = -1) then
+  if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
     select *
     into roster
     from @.tallies
-    where queue = decode('ff', 'hex') || int4send(effects.marks[1]) and group_id = kind || sha256(of_module)
+    where queue = decode('ff', 'hex') || int8send(pg_sequence_last_value('@.rosters_began'::regclass)) and group_id = kind || sha256(of_module)
     order by version desc
     limit 1;
     if not found then
-      roster := (null, effects.marks[1] / -4 * 16000::float8, 0, 0, 0, decode('ff', 'hex') || int4send(effects.marks[1]), kind || sha256(of_module), null, null, null)::@.tallies;
+      roster := (null, pg_sequence_last_value('@.rosters_began'::regclass), 0, 0, 0, decode('ff', 'hex') || int8send(pg_sequence_last_value('@.rosters_began'::regclass)), kind || sha256(of_module), null, null, null)::@.tallies;
     end if;
   end if;
   return roster;
@@ -2008,25 +2014,16 @@ begin
   return roster;
 end $$;
 
--- This and "end_rosters" also change the latest commit, since a claim that takes nothing records none of its own.
-create function @.begin_rosters(effects @.run_effects) returns @.run_effects language plpgsql as $$
+-- Begins the rosters unless there are some, or ends them. A rollback does not undo that, and need not: a roster that is
+-- missing is begun again.
+create function @.keep_rosters(is_wanted bool) returns void language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 begin
-  if (effects.marks[1] % 4 = -1) then
-    return effects;
+  if not has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@.live_runs', 'update') then
+    raise insufficient_privilege;
   end if;
-  effects.marks := (-4 * floor(floor(date_part('epoch', clock_timestamp()) * 1000) / 16000)::int - 1) || effects.marks;
-  update @.run_commits set marks = effects.marks[1] || marks where version = (select version from @.run_commits order by version desc limit 1);
-  delete from @.tallies where queue = decode('ff', 'hex') || int4send(effects.marks[1]);
-  return effects;
-end $$;
-
-create function @.end_rosters(effects @.run_effects) returns @.run_effects language plpgsql as $$
-begin
-  if (effects.marks[1] % 4 = -1) then
-    effects.marks := nullif(effects.marks[2 :], '{}');
-    update @.run_commits set marks = marks[2 :] where version = (select version from @.run_commits order by version desc limit 1);
+  if is_wanted <> ((pg_sequence_last_value('@.rosters_began'::regclass) > 0) is true) then
+    perform setval('@.rosters_began', case when is_wanted then (floor(date_part('epoch', clock_timestamp()) * 1000))::bigint else 0 end);
   end if;
-  return effects;
 end $$;
 
 create function @.enrol_puts(effects @.run_effects, puts @.live_runs[]) returns void language plpgsql as $$
@@ -2058,17 +2055,17 @@ end $$;
 
 -- Finds or begins the roster that serves the offer, if any. It ends the rosters if their time is up, or the clock was
 -- set back, since their times may then be too late.
-create function @.lane_roster(inout effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
+create function @.lane_roster(effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
 language plpgsql as $$
 begin
-  roster := @.roster_of(effects, 'lanes', (offer.scope).module);
+  roster := @.roster_of('lanes', (offer.scope).module);
   if clock_ms < roster.forget_ms + roster.interrupted or clock_ms >= roster.forget_ms + 112000 then
-    effects := @.end_rosters(effects);
+    perform @.keep_rosters(false);
     roster := null;
   end if;
   if roster.version is null and @.has_dead_rows(offer.work_mark) then
-    effects := @.begin_rosters(effects);
-    roster := @.roster_of(effects, 'lanes', (offer.scope).module);
+    perform @.keep_rosters(true);
+    roster := @.roster_of('lanes', (offer.scope).module);
     select coalesce(array_agg(queue || decode('ff', 'hex') || route), '{}'), array_agg(case when wake_ms > roster.forget_ms then floor(least(wake_ms - roster.forget_ms, 112000))::int end)
     into roster.turns, roster.start_counts
     from (
@@ -2093,7 +2090,7 @@ end $$;
 -- Makes the next claim look at these entries. Every write that may let a run begin earlier must lead here.
 create function @.enrol_lanes(effects @.run_effects, of_module bytea, names bytea[]) returns void language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'lanes', of_module);
+  roster @.tallies := @.roster_of('lanes', of_module);
 begin
   if roster.turns is null
     or names <@ array(select name from unnest(roster.turns, roster.start_counts) entry(name, wait_ms) where wait_ms is null)
@@ -2119,7 +2116,7 @@ end $$;
 create function @.defer_lanes(effects @.run_effects, scope @.scope, of_queue bytea, until_ms float8, clock_ms float8)
 returns void language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'lanes', scope.module);
+  roster @.tallies := @.roster_of('lanes', scope.module);
 begin
   if roster.turns is null then
     return;
@@ -2143,9 +2140,9 @@ begin
 end $$;
 
 -- Finds the rows of a work's running runs. As in "has_dead_rows", only a second search shows an old snapshot.
-create function @.running_rows(inout effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
+create function @.running_rows(effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'runs', of_module);
+  roster @.tallies := @.roster_of('runs', of_module);
   blocks bigint;
   running_count int;
 begin
@@ -2166,8 +2163,8 @@ begin
       return;
     end if;
   end loop;
-  effects := @.begin_rosters(effects);
-  roster := @.roster_of(effects, 'runs', of_module);
+  perform @.keep_rosters(true);
+  roster := @.roster_of('runs', of_module);
   roster.turns := array(select key from @.live_runs where ctid = any(row_ids));
   perform @.save_roster(effects, roster);
 end $$;
@@ -2175,7 +2172,7 @@ end $$;
 -- Every write that makes a run running must lead here.
 create function @.enrol_runs(effects @.run_effects, of_module bytea, keys bytea[]) returns void language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'runs', of_module);
+  roster @.tallies := @.roster_of('runs', of_module);
 begin
   if roster.turns is null or keys <@ roster.turns then
     return;
@@ -2207,20 +2204,18 @@ begin
     end if;
   end loop;
   effects.woken := effects.woken || lanes;
-  if (effects.marks[1] % 4 = -1) then
+  if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
     perform @.enrol_woken(effects, lanes);
   end if;
   return effects;
 end $$;
 
 -- Executes the writes of one round, which have different keys, with one version. "failed" has the transactions whose
--- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked. With "is_early", the
--- caller lacks the lines' lock. It then does nothing, and returns null, if a write needs that. Otherwise it
--- leaves it to the caller to put the runs into their lines.
-create function @.change_runs(effects @.run_effects, changes @.run_changes, failed int[], lost int[], is_early bool)
+-- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked.
+create function @.change_runs(effects @.run_effects, changes @.request_round, failed int[], lost int[])
 returns @.run_effects language plpgsql as $$
 declare
-  new_version bigint := effects.version + 1;
+  new_version bigint := nextval('@.run_versions');
   ids bigint[];
   has_settings bool;
   writes @.run_write[];
@@ -2231,27 +2226,20 @@ declare
   lenders @.live_runs[];
   slot_seekers @.live_runs[];
 begin
-  select true
-  into has_settings
-  from @.queues
-  where id = any(changes.queues) and (is_limited or followed_until_ms is not null);
-  if is_early and has_settings then
-    return null;
-  end if;
   -- The request is alone in this case.
   if pg_sequence_last_value('@.run_ids'::regclass) is null then
     perform @.skip_run_ids();
   end if;
-  ids := array(
+  select has_any_settings, array(
     select coalesce(stored.id, nextval('@.run_ids')) * case
       when given.if_version <> coalesce(stored.version, 0)
         or given.needs_run and stored.id is null
         or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
         or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
         or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
-        or cardinality(given.if_parts) > 1 and @.have_parts_changed(stored.id, given.if_parts)
+        or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
         then 0
-      when has_settings
+      when has_any_settings
         or stored.state <> 'running'
         or stored.queue <> all(changes.queues)
         or given.removes
@@ -2260,12 +2248,13 @@ begin
       else 1
     end
     from unnest(changes.writes) given
-    left join lateral (select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1) stored on true
-  );
+    left join lateral (
+      select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
+    ) stored on true
+  )
+  into has_settings, ids
+  from (select (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings offset 0) settings;
   if 0 >= any(ids) or cardinality(failed || lost) > 0 then
-    if is_early then
-      return null;
-    end if;
     writes := changes.writes;
     for nth in 1 .. cardinality(ids) loop
       if ids[nth] = 0 then
@@ -2416,36 +2405,34 @@ begin
       lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
     where run.ctid = stored.row_id;
   end if;
-  if not is_early then
-    if changes.enters_lines then
-      declare
-        entering @.live_runs;
-        entered @.lanes;
-        entered_age bytea;
-        woken @.lanes[];
-      begin
-        foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
-          continue when entering.lane is null;
-          -- The first of a series of starts has prepared the lane for the younger ones.
-          if (entering.lane = entered.id and entering.age >= entered_age) is not true then
-            entered := @.enter_lane(entering, new_version);
-            entered_age := entering.age;
-          end if;
-          woken := woken || entered;
-          if entered.is_grouped then
-            if @.enter_line(entering, entered, new_version) then
-              if has_settings then
-                moves := moves || (entering.queue, entering.group_id, 0, 0, 0, false)::@.move;
-              end if;
+  if changes.enters_lines then
+    declare
+      entering @.live_runs;
+      lane @.lanes;
+      entered_age bytea;
+      woken @.lanes[];
+    begin
+      foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
+        continue when entering.lane is null;
+        -- The first of a series of starts has prepared the lane for the younger ones.
+        if (entering.lane = lane.id and entering.age >= entered_age) is not true then
+          lane := @.enter_lane(entering, new_version);
+          entered_age := entering.age;
+        end if;
+        woken := woken || lane;
+        if lane.is_grouped then
+          if @.enter_line(entering, lane, new_version) then
+            if has_settings then
+              moves := moves || (entering.queue, entering.group_id, 0, 0, 0, false)::@.move;
             end if;
           end if;
-        end loop;
-        effects.woken := effects.woken || woken;
-      end;
-    end if;
-    if (effects.marks[1] % 4 = -1) then
-      perform @.enrol_puts(effects, changes.started || changes.changed);
-    end if;
+        end if;
+      end loop;
+      effects.woken := effects.woken || woken;
+    end;
+  end if;
+  if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+    perform @.enrol_puts(effects, changes.started || changes.changed);
   end if;
 
   if accounted is not null then
@@ -2531,10 +2518,10 @@ declare
   whole_ids bigint[];
   row_count bigint := 0;
   bytes bigint := 0;
-  unfinished @.run_changes;
+  unfinished @.request_round;
 begin
   if @.remove_left_parts() then
-    effects.version := effects.version + 1;
+    effects.version := nextval('@.run_versions');
     effects.answer := int4send(1);
     return effects;
   end if;
@@ -2564,7 +2551,7 @@ begin
     delete from @.ended_runs where ctid = any(row_ids);
     delete from @.run_inputs where run = any(ids);
     delete from @.run_parts where run = any(whole_ids);
-    effects.version := effects.version + 1;
+    effects.version := nextval('@.run_versions');
   end if;
   select coalesce(array_agg((0, key, null, null, null, null, null, true, null)::@.run_write), '{}'),
     array_agg(mark) || array_agg(mark + 1) || array_agg(mark + 2)
@@ -2576,7 +2563,7 @@ begin
     order by expires_ms
     limit runs_max - cardinality(ids)
   ) expired;
-  effects := @.change_runs(effects, unfinished, null, null, false);
+  effects := @.change_runs(effects, unfinished, null, null);
   effects.answer := int4send(cardinality(ids) + cardinality(unfinished.writes));
   return effects;
 end $$;
@@ -2596,7 +2583,7 @@ declare
   has_own bool;
   woken @.lanes[];
 begin
-  effects.version := effects.version + 1;
+  effects.version := nextval('@.run_versions');
   effects.answer := null;
   insert into @.queues (id) values (given.id) on conflict do nothing;
   select * into old from @.queues where id = given.id;
@@ -2691,11 +2678,11 @@ begin
 end $$;
 
 -- How many places under a queue's limits each scope may take.
-create function @.places_of(inout effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
+create function @.places_of(effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
 language plpgsql as $$
 declare
   other @.scope;
-  running record;
+  row_ids tid[];
 begin
   foreach other in array scopes loop
     if not exists (select from unnest(lanes) lane where (lane.module = other.module and (lane.queue = any(other.queues)) = other.has_only_queues
@@ -2703,8 +2690,7 @@ begin
       places := places || 0::float8;
       continue;
     end if;
-    running := @.running_rows(effects, other.module);
-    effects := running.effects;
+    row_ids := @.running_rows(effects, other.module);
     places := places || (
       select greatest(
         other.slots - count(*),
@@ -2713,7 +2699,7 @@ begin
       from (
         select module, route, owner, case when is_exempt then '' else queue end as queue
         from @.live_runs
-        where ctid = any(running.row_ids)
+        where ctid = any(row_ids)
       ) run
       where (run.module = other.module and (run.queue = any(other.queues)) = other.has_only_queues
         and (run.route = any(other.routes)) = other.has_only_routes) or run.owner = any(other.workers)
@@ -2845,7 +2831,7 @@ end $$;
 -- - "retry_ms", when time alone may allow another run, or -Infinity if the choice was cut short.
 -- A rank is contested if a named group has a candidate in it.
 create function @.choose_runs(
-  inout effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, settings @.queues, wanted int,
+  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, settings @.queues, wanted int,
   clock_ms float8,
   out keys bytea[], out keepers bytea[], out lender @.live_runs, out budgets @.budget[], out whole @.budget,
   out groups bytea[], out ranks int[], out turn_head bytea, out turn_names bytea[], out floors @.candidate[],
@@ -2877,7 +2863,6 @@ declare
   behind_count int;
   ignored_count int;
   others @.scope[];
-  counted record;
   places float8[];
   taker int;
   takers int[];
@@ -3080,9 +3065,7 @@ begin
       taker := @.taker_of(first.lane, served, others, places, takers);
       continue when taker is null;
       if places is null and (whole.running > 0 or taker = any(takers) or others[taker].has_only_routes) then
-        counted := @.places_of(effects, others, served);
-        effects := counted.effects;
-        places := counted.places;
+        places := @.places_of(effects, others, served);
         taker := @.taker_of(first.lane, served, others, places, takers);
         continue when taker is null;
       end if;
@@ -3368,17 +3351,23 @@ begin
   end loop;
 end $$;
 
--- Starts lie in the future after the clock was set back. This moves them to the present, and frees the lanes and heads
--- of their queues, so that a rate holds runs for one period at most. Returns whether there were any.
-create function @.rewind_rates(clock_ms float8) returns bool language plpgsql as $$
-declare
-  rewound_queues bytea[];
+-- Starts lie in the future after the clock was set back.
+create function @.has_future_starts(clock_ms float8) returns bool language plpgsql stable as $$
 begin
   perform from @.tallies
   where starts_ms is not null and starts_ms[cardinality(starts_ms)] > clock_ms
   order by starts_ms[cardinality(starts_ms)]
   limit 1;
-  if not found then
+  return found;
+end $$;
+
+-- Moves such starts to the present, and frees the lanes and heads
+-- of their queues, so that a rate holds runs for one period at most. Returns whether there were any.
+create function @.rewind_rates(clock_ms float8) returns bool language plpgsql as $$
+declare
+  rewound_queues bytea[];
+begin
+  if not @.has_future_starts(clock_ms) then
     return false;
   end if;
   with rewound as (
@@ -3397,47 +3386,38 @@ begin
   return true;
 end $$;
 
--- Gives the runs to the worker in a new version. It appends that version and the runs' number and marks to the answer,
--- which is stored, and so must not have a key that may be erased.
+-- Gives the runs to the worker in a new version.
 create function @.take_runs(effects @.run_effects, offer @.offer, keys bytea[], keepers bytea[])
 returns @.run_effects language plpgsql as $$
 declare
-  new_version bigint := effects.version + 1;
-  nth int;
-  taken_mark int;
-  taken_run bytea;
-  marks int[];
-  claimed bytea[];
+  new_version bigint := nextval('@.run_versions');
 begin
-  for nth, taken_mark, taken_run in
-  update @.live_runs run
-  set state = 'running',
-    owner = offer.worker,
-    lane = null,
-    line = null,
-    age = null,
-    is_interrupted = null,
-    deadline_ms = null,
-    version = new_version,
-    keeps_slot = case when is_exempt then keeps_slot when key = any(keepers) then true end,
-    claim_label = offer.label,
-    is_marked = function_name = any(offer.marked)
-  where key = any(keys)
-  returning array_position(keys, key), mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
-    run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
-      when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
-      else ''
-    end))
-  loop
-    marks[nth] := taken_mark;
-    claimed[nth] := taken_run;
-  end loop;
-  effects := (
-    new_version, effects.failed, effects.marks || marks, effects.woken,
-    effects.answer || float8send(new_version) || int4send(cardinality(marks)) || @.sized(array_send(marks)),
-    effects.claimed || claimed
-  )::@.run_effects;
-  if (effects.marks[1] % 4 = -1) then
+  with taken as (
+    update @.live_runs run
+    set state = 'running',
+      owner = offer.worker,
+      lane = null,
+      line = null,
+      age = null,
+      is_interrupted = null,
+      deadline_ms = null,
+      version = new_version,
+      keeps_slot = case when is_exempt then keeps_slot when key = any(keepers::bytea[]) then true end,
+      claim_label = offer.label,
+      is_marked = function_name = any(offer.marked)
+    from (select (select ctid from @.live_runs where key = wanted) as row_id from unnest(keys) wanted offset 0) chosen
+    where run.ctid = chosen.row_id
+    returning mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
+      run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
+        when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
+        else ''
+      end)) as packed
+  )
+  select new_version, effects.failed, effects.marks || array_agg(mark), effects.woken, null::bytea,
+    effects.claimed || array_agg(packed)
+  into effects
+  from taken;
+  if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
     perform @.enrol_runs(effects, (offer.scope).module, keys);
   end if;
   return effects;
@@ -3446,7 +3426,7 @@ end $$;
 -- Claims up to "wanted" runs of one queue: it chooses them, takes them, and settles the queue's tallies, heads and lanes.
 create function @.claim_from(
   effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, wanted int, may_park bool, has_roster bool,
-  clock_ms float8
+  is_review bool, clock_ms float8
 ) returns @.visit language plpgsql as $$
 declare
   settings @.queues;
@@ -3459,11 +3439,9 @@ begin
   settings.id := of_queue;
   choice := @.choose_runs(effects, offer, scope, of_queue, settings, wanted, clock_ms);
 
-  if choice.keys is null then
-    effects := choice.effects;
-  else
-    effects := @.take_runs(choice.effects, offer, choice.keys, choice.keepers);
-    if effects.version % 61 < cardinality(choice.keys) then
+  if choice.keys is not null then
+    effects := @.take_runs(effects, offer, choice.keys, choice.keepers);
+    if is_review or effects.version % 61 < cardinality(choice.keys) then
       perform @.tend_lanes(settings, scope, choice.floors, effects.version);
     end if;
   end if;
@@ -3539,10 +3517,9 @@ begin
   return (effects, 0, false, choice.retry_ms, is_parked, settings.is_limited)::@.visit;
 end $$;
 
--- Answers with the version, the time at which to retry, whether a queue has limits, whether the claim is exhausted, and
--- what each visit of a queue has taken. A worker that has not noticed that the clock was set back gets no run early, and
--- the answer tells it the time.
-create function @.claim(effects @.run_effects, offer @.offer) returns @.run_effects language plpgsql as $$
+-- A worker that has not noticed that the clock was set back gets no run early, and the answer tells it the time.
+-- "is_review" is set if the claim is ordered only in order to look after the lanes.
+create function @.claim(effects @.run_effects, offer @.offer, is_review bool) returns @.run_effects language plpgsql as $$
 declare
   scope @.scope := offer.scope;
   clock_ms float8 := floor(date_part('epoch', clock_timestamp()) * 1000);
@@ -3566,21 +3543,17 @@ declare
   parked_until_ms float8;
   was_idle bool;
   has_limits bool;
-  reviewed record;
   roster @.tallies;
   has_roster bool;
   next_ms float8;
   is_exhausted bool := false;
+  has_room bool;
 begin
-  effects.answer := '';
   if is_early then
     offer.now_ms := clock_ms;
-    effects.answer := float8send(clock_ms);
   end if;
-  if (effects.marks[1] % 4 = -1) or effects.version % 31 = 0 then
-    reviewed := @.lane_roster(effects, offer, clock_ms);
-    effects := reviewed.effects;
-    roster := reviewed.roster;
+  if is_review or (pg_sequence_last_value('@.rosters_began'::regclass) > 0) or effects.version % 31 = 0 then
+    roster := @.lane_roster(effects, offer, clock_ms);
     has_roster := roster.turns is not null;
   end if;
   <<rounds>>
@@ -3693,7 +3666,9 @@ begin
         has_limits := exists (select from @.queues where id = of_queue and is_limited);
         exit rounds when has_limits;
       end if;
-      visit := @.claim_from(effects, offer, scope, of_queue, share, idle_count >= 2, has_roster, clock_ms);
+      visit := @.claim_from(
+        effects, offer, scope, of_queue, share, idle_count >= 2, has_roster, is_review, clock_ms
+      );
       effects := visit.effects;
       missing := missing - visit.taken;
       retry_ms := least(retry_ms, visit.retry_ms);
@@ -3714,38 +3689,60 @@ begin
     end loop;
   end loop;
 
-  -- A worker that claims ahead is busy, however few runs it gets.
-  if is_ahead then
-    missing := 0;
-  elsif has_more_room and missing = 0 and has_limits is not true and has_roster is not true then
+  if has_more_room and missing = 0 and has_limits is not true and has_roster is not true then
     next_ms := @.next_run_ms(offer.work_mark);
     is_exhausted := next_ms > greatest(offer.now_ms, clock_ms);
     if is_exhausted then
-      missing := 1;
       retry_ms := least(retry_ms, nullif(next_ms, 'Infinity'));
     end if;
   end if;
   if has_limits and retry_ms is not null or parked_until_ms is not null then
     if @.rewind_rates(clock_ms) then
-      effects := @.end_rosters(effects);
+      perform @.keep_rosters(false);
       retry_ms := '-Infinity';
     end if;
   end if;
-  if (was_idle is true) <> (missing > 0 and offer.listener is not null) then
+  has_room := offer.others is not null and (missing > 0 or is_exhausted);
+  if (was_idle is true) <> (has_room and offer.listener is not null) then
     effects := @.note_offer(effects, offer, was_idle is not true, of_queue);
   end if;
-  if missing > 0 and effects.woken is not null then
+  effects.answer := float8send(effects.version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
+  || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
+  || int4send(is_exhausted::int + 2 * (has_limits is true)::int);
+  if is_early then
+    effects.answer := effects.answer || float8send(clock_ms);
+  end if;
+  if has_room and effects.woken is not null then
     -- No other worker would get a run of these lanes either.
     effects.woken := (select array_agg(lane) from unnest(effects.woken) lane where not (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
       and (lane.route = any(scope.routes)) = scope.has_only_routes));
   end if;
-  effects.answer := float8send(effects.version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
-  || int4send((has_limits is true)::int + 2 * is_early::int + 4 * is_exhausted::int) || effects.answer;
   return effects;
 end $$;
 
+-- Divides "wanted" runs among the lanes, in the order in which their queues take turns. Returns null if two lanes of
+-- a queue have one rank, since their runs must be merged by age.
+create function @.shares_of(lanes @.due_lane[], after_queue bytea, wanted int)
+returns @.due_lane[] language plpgsql immutable as $$
+begin
+  return (
+    select array_agg((queue, id, rank, floor, is_waiting, share)::@.due_lane order by queue <= after_queue, queue, rank)
+    from (
+      select queue, id, rank, floor, is_waiting, count(*) as share
+      from (
+        select lane.*
+        from unnest(lanes) lane, generate_series(1, lane.count)
+        order by row_number() over (partition by queue order by rank), queue <= after_queue, queue
+        limit wanted
+      ) runs
+      group by queue, id, rank, floor, is_waiting
+    ) shares
+    where not exists (select from unnest(lanes) group by queue, rank having count(*) > 1)
+  );
+end $$;
+
 -- The offers of a lane's work, read without their dead rows.
-create function @.offers_of(woken @.lanes) returns setof @.idle_offers language plpgsql stable as $$
+create function @.offers_of(woken @.lane_entry) returns setof @.idle_offers language plpgsql stable as $$
 begin
   return query
   with recursive listed as (
@@ -3754,6 +3751,74 @@ begin
     select earlier.* from listed, lateral (select * from @.idle_offers where work_mark = woken.work_mark and id < listed.id order by id desc limit 1) earlier
   )
   select * from listed;
+end $$;
+
+-- Wakes an idle offer for each run that has "entered" a lane, in turn. It also wakes the "idled" offers of the writer
+-- itself if they have missed a run. A worker ignores a notification whose "version" its last claim has seen.
+create function @.wake_workers(entered @.lane_entry[], idled @.idled_offer[], me bigint, turn bigint, version text)
+returns @.wakes language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
+declare
+  entry @.lane_entry;
+  own @.idled_offer;
+  offers bigint[];
+  chosen bigint[];
+  own_offers bigint[];
+  has_notified bool;
+  ignored text;
+begin
+  foreach entry in array coalesce(entered, '{}') loop
+    if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+      offers := array(
+        select array[id, listener]
+        from (
+          select id, listener, present_key
+          from @.offers_of(entry) idle
+          where work_mark = entry.work_mark and is_idle and (entry.module = (scope).module and (entry.queue = any((scope).queues)) = (scope).has_only_queues
+            and (entry.route = any((scope).routes)) = (scope).has_only_routes)
+          order by id <= turn, id
+          offset 0
+        ) idle
+        where (select true from @.kv where k = present_key)
+        limit entry.count
+      );
+    else
+      offers := array(
+        select array[id, listener]
+        from (
+          select id, listener, present_key
+          from @.idle_offers idle
+          where work_mark = entry.work_mark and is_idle and (entry.module = (scope).module and (entry.queue = any((scope).queues)) = (scope).has_only_queues
+            and (entry.route = any((scope).routes)) = (scope).has_only_routes)
+          order by id <= turn, id
+          offset 0
+        ) idle
+        where (select true from @.kv where k = present_key)
+        limit entry.count
+      );
+    end if;
+    continue when offers = '{}';
+    foreach chosen slice 1 in array offers loop
+      turn := chosen[1];
+      if chosen[2] = me then
+        own_offers := own_offers || turn;
+      else
+        ignored := case
+          when pg_notification_queue_usage() < 0.5
+            then pg_notify('cardumen_' || chosen[2], concat_ws(',', version, turn))
+        end;
+        has_notified := true;
+      end if;
+    end loop;
+  end loop;
+  if idled is not null then
+    foreach own in array idled loop
+      if @.next_run_ms(own.work_mark) < own.retry_ms then
+        own_offers := own_offers || own.id;
+      end if;
+    end loop;
+  end if;
+  return (turn, own_offers, has_notified)::@.wakes;
 end $$;
 
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it
@@ -3803,9 +3868,9 @@ begin
   return effects;
 end $$;
 
--- Answers with the latest version, and with the indexes of the subjects that hold. "name" is a run's key or a queue's
+-- Answers with the latest row of the log, and with the indexes of the subjects that hold. "name" is a run's key or a queue's
 -- id.
-create function @.check_subjects(system_id text, seen bigint, seen_version bigint, subjects jsonb)
+create function @.check_subjects(system_id text, seen bigint, seen_runs bigint[], subjects jsonb)
 returns bytea language plpgsql stable set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
@@ -3847,27 +3912,34 @@ begin
       end if;
     end;
   end loop;
-  return record_send(row(@.shown_version(system_id, seen, seen_version), held));
+  return record_send(row(@.shown_version(system_id, seen, seen_runs), held));
 end $$;
 
--- Changes the marks that a listener waits for, and then checks the subjects.
+-- Changes the marks that a process waits for, and then checks the subjects. A crash may lose the rows of a listener,
+-- which notices it and adds them again.
 create procedure @.await_runs(
-  system_id text, seen bigint, seen_version bigint, subjects jsonb, me bigint, added int[], dropped int[],
-  inout answer bytea
+  system_id text, seen bigint, seen_runs bigint[], subjects jsonb, me bigint, added int[], dropped int[],
+  locked_runs int[], locks_lines bool, is_listener bool, inout answer bytea
 ) language plpgsql as $$
 begin set local search_path = pg_catalog, pg_temp;
   begin
     if added is not null or dropped is not null then
       call @.begin_hint();
-      perform @.change_waits(me, added, dropped);
+      perform @.change_waits(me, added, dropped, locked_runs, locks_lines);
       commit; set local search_path = pg_catalog, pg_temp;
     end if;
-    answer := @.check_subjects(system_id, seen, seen_version, subjects);
+    answer := @.check_subjects(system_id, seen, seen_runs, subjects);
+    if added is not null and not is_listener then
+      perform @.flush();
+    end if;
     commit; set local search_path = pg_catalog, pg_temp;
   end;
 end $$;
 
-create function @.change_waits(me bigint, added int[], dropped int[]) returns void language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+-- It waits for the requests that may have looked at "run_waits" already: those that write "locked_runs", or all if that
+-- is null. Claims and endings hold the lines' lock instead of their runs'.
+create function @.change_waits(me bigint, added int[], dropped int[], locked_runs int[], locks_lines bool)
+returns void language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 begin
   if dropped is not null then
@@ -3877,14 +3949,21 @@ begin
   select me, unnest(added)
   on conflict (mark, listener) do update
   set at = excluded.at;
-  perform pg_advisory_xact_lock_shared(1128354377, '@.kv'::regclass::oid::int);
+  if locked_runs is null then
+    perform pg_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
+  elsif added is not null then
+    perform pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int);
+    perform pg_advisory_xact_lock_shared(('@.kv'::regclass::oid::int::bigint << 32 # locked | 1)) from unnest(locked_runs) locked;
+    perform pg_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) where locks_lines;
+  end if;
 end $$;
 
--- The latest version, durable or not. It only tells the client when to read the marks.
-create function @.poll_runs()
-returns bigint language plpgsql stable set enable_seqscan = off set jit = off set search_path = pg_catalog, pg_temp as $$
+-- The last version that was drawn, or -1 if its request may not have ended. While this stays the same, nothing changes.
+create function @.poll_runs() returns bigint language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  drawn bigint := pg_sequence_last_value('@.run_versions'::regclass);
 begin
-  return (select version from @.run_commits order by version desc limit 1);
+  return case when pg_try_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int) then drawn else -1 end;
 end $$;
 
 -- Without a further write, no claim gets a run of the work before this time. The answer may be too early, and is
@@ -3895,7 +3974,7 @@ declare
   each_lane @.lanes;
   next_ms float8;
 begin
-  if (select (marks[1] % 4 = -1) from @.run_commits order by version desc limit 1) then
+  if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
     return '-Infinity';
   end if;
   select
@@ -3918,24 +3997,30 @@ begin
   return coalesce(next_ms, 'Infinity');
 end $$;
 
--- Answers with the latest version, whether the commits after "since" were read, and their marks, each with its last
--- version and, if it is one of "works", its "next_run_ms". "wanted" narrows the marks unless it is null.
-create function @.marks_since(system_id text, seen bigint, seen_version bigint, since bigint, wanted int[], works int[])
+-- Answers with the latest row of the log, and the "next_run_ms" of each of "works". If the log is complete after
+-- "since", the marks of its rows follow, each with its last version. "wanted" narrows the marks unless it is null.
+create function @.marks_since(system_id text, seen bigint, seen_runs bigint[], since bigint, wanted int[], works int[])
 returns bytea language plpgsql stable set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
-  last_version bigint := @.shown_version(system_id, seen, seen_version);
+  last_version bigint := @.shown_version(system_id, seen, seen_runs);
+  next_runs_ms float8[];
+  each_work int;
 begin
-  if last_version - since > 20000
-    or (select version from @.run_commits where version <= since order by version desc limit 1) is null
+  foreach each_work in array coalesce(works, '{}') loop
+    next_runs_ms := next_runs_ms || @.next_run_ms(each_work);
+  end loop;
+  if last_version <= since then
+    return record_send(row(last_version, next_runs_ms, true));
+  end if;
+  if (select version from @.run_commits where version <= since order by version desc limit 1) is null
+    or exists (select from @.version_gaps where before > since)
+    or exists (select from @.run_commits where version > since offset 20000)
   then
-    return record_send(row(last_version, false));
+    return record_send(row(last_version, next_runs_ms, false));
   end if;
   return (
-    select record_send(row(
-      last_version, true, array_agg(mark), array_agg(version),
-      array_agg(case when mark = any(works) then @.next_run_ms(mark) else '-Infinity' end)
-    ))
+    select record_send(row(last_version, next_runs_ms, true, array_agg(mark), array_agg(version)))
     from (
       select mark, max(version) as version
       from (select unnest(marks) as mark, version from @.run_commits where version > since) recent
@@ -3964,12 +4049,12 @@ begin
 end $$;
 
 -- Each condition of the request is that one of "required_keys" is present. If one of several is absent, it executes
--- nothing, and its answer is empty. "apply" explains the other parameters. It turns "synchronous_commit" off if the
--- request must wait for the disk after its commit. After a restart of the server it returns null, unless the request is
--- alone.
+-- nothing, and answers for no round. "attempt" is 1 if an earlier request may still run. "answer" stays null if the
+-- request must begin again. "entered" and "idled" are left for "wake_workers" after the commit.
 create function @.apply_runs(
-  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_keys bytea[], locked_runs int[], is_busy bool) returns bytea language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
+  run_rounds @.request_round[], required_keys bytea[], locked_runs int[], expects_order bool, is_busy bool, out answer bytea, out is_async bool, out entered @.lane_entry[], out idled @.idled_offer[]
+) language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
   head bigint;
@@ -3979,31 +4064,33 @@ declare
   reason text;
   is_lost bool;
   last_version bigint;
-  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   effects @.run_effects;
-  run_round @.run_round;
-  written_version bigint;
-  own_offers bigint[];
+  changes @.request_round;
+  is_ordered bool;
+  is_awaited bool;
+  ticket bigint;
+  wakes @.wakes;
   is_met bool;
-  is_plain bool;
-  is_absent bool;
-  is_async bool;
-  has_restarted bool;
-  latest_number bigint;
-  failed int[];
-  lost int[];
-  answer bytea;
-  ignored text;
+  is_alone bool;
+  is_sharing bool;
   locked int;
-  lacks_lines bool;
   queued_at timestamptz;
   queued_ms float8;
-  early @.run_effects;
+  is_calm bool;
+  is_absent bool;
+  is_review bool;
+  has_restarted bool;
+  has_settings bool;
+  lost int[];
+  round_answers bytea;
+  ignored text;
 begin
   if locked_runs is null or attempt > 0 or pg_sequence_last_value('@.run_ids'::regclass) is null then
+    is_alone := true;
+    is_ordered := true;
     is_met := not pg_try_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
     if is_met then
       ignored := pg_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
@@ -4011,270 +4098,776 @@ begin
     if attempt > 0 then
       ignored := pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
     end if;
-    ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
     if cardinality(required_keys) > 1 then
+      perform pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
       perform pg_advisory_xact_lock_shared(lock)
       from unnest(array(select (hashtextextended(encode(key, 'hex'), '@.kv'::regclass::oid::int) & -2) from unnest(required_keys) key order by 1)) lock;
     else
-      ignored := pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
+      ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)::text
+        || pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
     end if;
   else
-    ignored := pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int);
-    ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
+    if not pg_try_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int) then
+      is_met := true;
+      queued_at := clock_timestamp();
+      ignored := pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int);
+      queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+    end if;
     if cardinality(required_keys) > 1 then
+      perform pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
       perform pg_advisory_xact_lock_shared(lock)
       from unnest(array(select (hashtextextended(encode(key, 'hex'), '@.kv'::regclass::oid::int) & -2) from unnest(required_keys) key order by 1)) lock;
     else
-      ignored := pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
+      ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)::text
+        || pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
     end if;
     foreach locked in array locked_runs loop
       ignored := pg_advisory_xact_lock(('@.kv'::regclass::oid::int::bigint << 32 # locked | 1));
     end loop;
-    lacks_lines := case when is_busy then true else not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) end;
-  end if;
-  select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
-    latest.is_async and latest.version > seen_version,
-    (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1),
-    required_keys is not null and not exists (select from @.kv where k = required_keys[1])
-  into last_version, kept_marks, calm_version, is_unflushed, is_plain, is_absent
-  from @.run_commits latest
-  order by latest.version desc
-  limit 1;
-  if (is_plain and attempt = 0 and seen_version between calm_version and last_version) is not true then
-    select id, closed, incarnation, compacted, (select revision from @.commits order by revision desc limit 1),
-      exists (select from @.gaps where before > seen and after < seen)
-    into found_id, reason, known, done, head, is_lost
-    from @.system;
-    if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
-      perform @.refuse(reason, found_id is distinct from system_id, seen);
-    end if;
-    has_restarted := known <> @.incarnation();
-    if has_restarted and lacks_lines is not null then
-      return null;
-    end if;
-    if has_restarted then
-      head := @.turn(system_id, seen);
-    end if;
-    select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, coalesce(latest.calm_since, latest.version),
-      latest.is_async and latest.version > seen_version,
-      latest.version < seen_version
-      or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-    into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
-    from @.run_commits latest
-    order by latest.version desc
-    limit 1;
-    if is_version_lost then
-      raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
-    end if;
-    select seq, earlier.answer
-    into latest_number, answer
-    from @.commits earlier
-    where writer = me and seq >= number
-    order by seq;
-    if found or attempt >= 2 then
-      if not found and run_rounds is not null then
-        select seq, earlier.answer
-        into latest_number, answer
-        from @.run_commits earlier
-        where earlier.version > seen_version and writer = me and seq >= number
-        order by earlier.version;
-      end if;
-      if latest_number > number then
-        raise 'a later request has overtaken it' using errcode = 'CD003';
-      end if;
-      if answer is null
-        and (
-          found
-          or false and seen < done
-          or run_rounds is not null
-          and attempt = 3
-          and greatest(seen_version, 1) < (select min(version) from @.run_commits)
-        )
-      then
-        raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
-      end if;
-    end if;
-    if answer is not null then
-      if not has_restarted then
-        set local synchronous_commit = off;
-      end if;
-      effects.version := last_version;
-      return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer, queued_ms));
-    end if;
-  end if;
-
-  if cardinality(required_keys) > 1 then
-    if (select count(*) from @.kv where k = any(required_keys)) < cardinality(required_keys) then
-      run_rounds := '{}';
-      answer := '';
-    end if;
-  end if;
-  effects := (last_version, null, kept_marks, null, null, '{}')::@.run_effects;
-  if kept_marks is not null then
-    perform set_config('cardumen.expects_dead_rows', 'on', true);
-  end if;
-  foreach run_round in array run_rounds loop
-    failed := case when is_absent then run_round.guarded end;
-    if lacks_lines then
-      if (run_round.changes).marks is not null then
-        early := @.change_runs(effects, run_round.changes, failed, null, true);
-      end if;
-      lacks_lines := false;
-      is_met := true;
+    if expects_order or (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
       if not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
+        is_met := true;
         queued_at := clock_timestamp();
         ignored := pg_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int);
         queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
-      elsif not is_busy then
-        queued_ms := 0;
       end if;
-      select latest.version, case when (latest.marks[1] % 4 = -1) then latest.marks[: 1] end, latest.is_async and latest.version > seen_version
-      into last_version, kept_marks, is_unflushed
+      is_ordered := true;
+    end if;
+  end if;
+  if is_ordered then
+    select standing.*, case when run_rounds[1].writes is not null then (select true from @.queues where id = any(run_rounds[1].queues) and (is_limited or followed_until_ms is not null) limit 1) is true end
+    into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings
+    from (
+      select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+        latest.is_async and latest.version > seen_runs[1] as is_async,
+        seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+        and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+        required_keys is not null
+        and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+      from @.run_commits latest
+      order by latest.version desc
+      limit 1) standing;
+    if (is_calm and attempt = 0) is not true then
+      select id, closed, incarnation, compacted, (select revision from @.commits order by revision desc limit 1),
+        exists (select from @.gaps where before > seen and after < seen)
+      into found_id, reason, known, done, head, is_lost
+      from @.system;
+      if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
+        perform @.refuse(reason, found_id is distinct from system_id, seen);
+      end if;
+      has_restarted := known <> @.incarnation();
+      if has_restarted and is_alone is null then
+        return;
+      end if;
+      if has_restarted then
+        head := @.turn(system_id, seen);
+      end if;
+      select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+        latest.is_async and latest.version > seen_runs[1] as is_async,
+        latest.version < seen_runs[1]
+        or exists (
+          select from @.version_gaps
+          where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+              then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end)
+        )
+        or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+            then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
+      into last_version, calm_version, is_unflushed, is_version_lost
       from @.run_commits latest
       order by latest.version desc
       limit 1;
-      if early.version is null then
-        effects.version := last_version;
-        effects.marks := kept_marks;
-      else
-        written_version := early.version;
-        effects.version := last_version + 1;
-        effects.marks := kept_marks || (run_round.changes).marks;
-        if (run_round.changes).enters_lines then
+      if is_version_lost then
+        raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
+      end if;
+      perform from @.commits where writer = me and seq >= number;
+      if found then
+        raise 'a later request has overtaken it' using errcode = 'CD003';
+      end if;
+      insert into @.commits (revision, writer, seq) select head, me, number where attempt > 0;
+    end if;
+    if is_absent and cardinality(required_keys) > 1 then
+      run_rounds := '{}';
+    end if;
+    effects.version := pg_sequence_last_value('@.run_versions'::regclass);
+    if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+      perform set_config('cardumen.expects_dead_rows', 'on', true);
+    end if;
+  end if;
+  foreach changes in array run_rounds loop
+    <<round>>
+    declare
+      written_version bigint;
+      lacks_lanes bool;
+      failed int[];
+    begin
+      if is_ordered is null then
+        <<unordered>>
+        begin
+          if changes.writes is not null then
+            if changes.entries is not null then
+              if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
+                is_met := true;
+                queued_at := clock_timestamp();
+                ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
+                queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+              end if;
+              is_sharing := true;
+              if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+                return;
+              end if;
+            end if;
+            if changes.shape = 'ends' then
+              with checked as materialized (
+                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+                  select coalesce(stored.id, 0) * case
+                    when given.if_version <> coalesce(stored.version, 0)
+                      or given.needs_run and stored.id is null
+                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                      then 0
+                    when false
+                      or stored.state <> 'running'
+                      or stored.queue <> all(changes.queues)
+                      or given.removes
+                      or given.replaces_input
+                      then -1
+                    else 1
+                  end
+                  from unnest(changes.writes) given
+                  left join lateral (
+                    select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
+                  ) stored on true
+                ) as ids
+                from (
+                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+                    latest.is_async and latest.version > seen_runs[1] as is_async,
+                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                    required_keys is not null
+                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                  from @.run_commits latest
+                  order by latest.version desc
+                  limit 1) standing
+              ),
+                accepted as (
+                  select ids, nextval('@.run_versions') as new_version
+                  from checked
+                  where calm and not absent and has_any_settings is null and 0 < all(ids)
+                ),
+                write_0 as (
+                  delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
+                ),
+                write_1 as (
+                  insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
+                )
+              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), false
+              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
+              from checked;
+            elsif changes.shape = 'starts' then
+              with checked as materialized (
+                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+                  select coalesce(stored.id, nextval('@.run_ids')) * case
+                    when given.if_version <> coalesce(stored.version, 0)
+                      or given.needs_run and stored.id is null
+                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                      or given.if_parts is not null
+                      then 0
+                    when false
+                      or stored.state <> 'running'
+                      or stored.queue <> all(changes.queues)
+                      or given.removes
+                      or given.replaces_input
+                      then -1
+                    else 1
+                  end
+                  from unnest(changes.writes) given
+                  left join lateral (
+                    select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
+                  ) stored on true
+                ) as ids
+                from (
+                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+                    latest.is_async and latest.version > seen_runs[1] as is_async,
+                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                    required_keys is not null
+                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                  from @.run_commits latest
+                  order by latest.version desc
+                  limit 1) standing
+              ),
+                accepted as (
+                  select ids, nextval('@.run_versions') as new_version
+                  from checked
+                  where calm and not absent and has_any_settings is null and 0 < all(ids)
+                ),
+                write_0 as (
+                  insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
+                ),
+                write_1 as (
+                  insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
+                )
+              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                  select from unnest(changes.entries) entry
+                  where (select (not lanes.is_grouped and entry.age < lanes.floor
+                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+                ))
+              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
+              from checked;
+            elsif changes.shape = 'steps' then
+              with checked as materialized (
+                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+                  select coalesce(stored.id, 0) * case
+                    when given.if_version <> coalesce(stored.version, 0)
+                      or given.needs_run and stored.id is null
+                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                      then 0
+                    when false
+                      or stored.state <> 'running'
+                      or stored.queue <> all(changes.queues)
+                      or given.removes
+                      or given.replaces_input
+                      then -1
+                    else 1
+                  end
+                  from unnest(changes.writes) given
+                  left join lateral (
+                    select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
+                  ) stored on true
+                ) as ids
+                from (
+                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+                    latest.is_async and latest.version > seen_runs[1] as is_async,
+                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                    required_keys is not null
+                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                  from @.run_commits latest
+                  order by latest.version desc
+                  limit 1) standing
+              ),
+                accepted as (
+                  select ids, nextval('@.run_versions') as new_version
+                  from checked
+                  where calm and not absent and has_any_settings is null and 0 < all(ids)
+                ),
+                write_0 as (
+                  insert into @.run_parts
+                  select ids[run], new_version, name, long_name, value
+                  from accepted, unnest(changes.parts)
+                  on conflict (run, name) do update
+                  set version = excluded.version, value = excluded.value
+                ),
+                write_1 as (
+                  update @.live_runs run
+                  set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
+                  from accepted, unnest(changes.changed) put,
+                    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+                  where run.ctid = stored.row_id
+                )
+              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                  select from unnest(changes.entries) entry
+                  where (select (not lanes.is_grouped and entry.age < lanes.floor
+                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+                ))
+              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
+              from checked;
+            elsif changes.shape = 'steps and ends' then
+              with checked as materialized (
+                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+                  select coalesce(stored.id, 0) * case
+                    when given.if_version <> coalesce(stored.version, 0)
+                      or given.needs_run and stored.id is null
+                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                      then 0
+                    when false
+                      or stored.state <> 'running'
+                      or stored.queue <> all(changes.queues)
+                      or given.removes
+                      or given.replaces_input
+                      then -1
+                    else 1
+                  end
+                  from unnest(changes.writes) given
+                  left join lateral (
+                    select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
+                  ) stored on true
+                ) as ids
+                from (
+                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+                    latest.is_async and latest.version > seen_runs[1] as is_async,
+                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                    required_keys is not null
+                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                  from @.run_commits latest
+                  order by latest.version desc
+                  limit 1) standing
+              ),
+                accepted as (
+                  select ids, nextval('@.run_versions') as new_version
+                  from checked
+                  where calm and not absent and has_any_settings is null and 0 < all(ids)
+                ),
+                write_0 as (
+                  insert into @.run_parts
+                  select ids[run], new_version, name, long_name, value
+                  from accepted, unnest(changes.parts)
+                  on conflict (run, name) do update
+                  set version = excluded.version, value = excluded.value
+                ),
+                write_1 as (
+                  delete from @.run_parts
+                  where ctid = any(array(
+                    select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
+                    from accepted, unnest(changes.deleted_parts) given
+                  ))
+                ),
+                write_2 as (
+                  delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
+                ),
+                write_3 as (
+                  insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
+                ),
+                write_4 as (
+                  update @.live_runs run
+                  set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
+                  from accepted, unnest(changes.changed) put,
+                    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+                  where run.ctid = stored.row_id
+                )
+              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                  select from unnest(changes.entries) entry
+                  where (select (not lanes.is_grouped and entry.age < lanes.floor
+                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+                ))
+              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
+              from checked;
+            elsif changes.shape = 'any' then
+              with checked as materialized (
+                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+                  select coalesce(stored.id, nextval('@.run_ids')) * case
+                    when given.if_version <> coalesce(stored.version, 0)
+                      or given.needs_run and stored.id is null
+                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                      then 0
+                    when false
+                      or stored.state <> 'running'
+                      or stored.queue <> all(changes.queues)
+                      or given.removes
+                      or given.replaces_input
+                      then -1
+                    else 1
+                  end
+                  from unnest(changes.writes) given
+                  left join lateral (
+                    select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
+                  ) stored on true
+                ) as ids
+                from (
+                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+                    latest.is_async and latest.version > seen_runs[1] as is_async,
+                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                    required_keys is not null
+                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                  from @.run_commits latest
+                  order by latest.version desc
+                  limit 1) standing
+              ),
+                accepted as (
+                  select ids, nextval('@.run_versions') as new_version
+                  from checked
+                  where calm and not absent and has_any_settings is null and 0 < all(ids)
+                ),
+                write_0 as (
+                  insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
+                ),
+                write_1 as (
+                  insert into @.run_parts
+                  select ids[run], new_version, name, long_name, value
+                  from accepted, unnest(changes.parts)
+                  on conflict (run, name) do update
+                  set version = excluded.version, value = excluded.value
+                ),
+                write_2 as (
+                  delete from @.run_parts
+                  where ctid = any(array(
+                    select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
+                    from accepted, unnest(changes.deleted_parts) given
+                  ))
+                ),
+                write_3 as (
+                  delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
+                ),
+                write_4 as (
+                  insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
+                ),
+                write_5 as (
+                  insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
+                ),
+                write_6 as (
+                  update @.live_runs run
+                  set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
+                  from accepted, unnest(changes.changed) put,
+                    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+                  where run.ctid = stored.row_id
+                )
+              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                  select from unnest(changes.entries) entry
+                  where (select (not lanes.is_grouped and entry.age < lanes.floor
+                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+                ))
+              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
+              from checked;
+            end if;
+            if written_version is null then
+              if (is_calm and not is_absent) is not true then
+                return;
+              end if;
+              exit unordered;
+            end if;
+            effects.marks := effects.marks || changes.marks;
+            exit unordered when lacks_lanes;
+            entered := entered || changes.entries;
+          end if;
+          if changes.commander is not null then
+            declare
+              offer @.offer := changes.offer;
+              scope @.scope := offer.scope;
+              missing int := abs(offer.runs_max);
+              blocks bigint := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
+              lane_count int;
+              needs_order bool;
+              due_lanes @.due_lane[];
+              due @.due_lane;
+              due_count int;
+              retry_ms float8;
+              parked_until_ms float8;
+              was_idle bool;
+              is_exhausted bool;
+              has_room bool;
+              is_divided bool;
+              taken_runs bytea[];
+              taken_marks int[];
+            begin
+              select standing.*, awake.*, (
+                select wake_ms
+                from @.lanes lane
+                where work_mark = offer.work_mark and wake_ms < 'Infinity' and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+                  and (lane.route = any(scope.routes)) = scope.has_only_routes)
+                order by wake_ms
+                limit 1
+              ), (select is_idle from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1)
+              into last_version, calm_version, is_unflushed, is_calm, is_absent,
+                lane_count, needs_order, due_lanes, due_count, retry_ms, parked_until_ms, was_idle
+              from (
+                select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+                  latest.is_async and latest.version > seen_runs[1] as is_async,
+                  seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                  and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                  required_keys is not null
+                  and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                from @.run_commits latest
+                order by latest.version desc
+                limit 1) standing, (
+                  select count(*), bool_or(count is null),
+                    array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0),
+                    coalesce(sum(count), 0), min(next_ms)
+                  from (
+                    select queue, id, rank, floor, is_waiting,
+                      case when (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+                        and (lane.route = any(scope.routes)) = scope.has_only_routes) then case
+                          when lane.is_grouped
+                            or (select is_limited or greatest(paused_until_ms, held_until_ms) > offer.now_ms from @.queues where id = lane.queue)
+                            or (select true from @.lanes other where other.queue = lane.queue and other.is_grouped limit 1)
+                            then null
+                          else cardinality(array(select true
+                            from @.live_runs
+                            where lane = lane.id and line = '' and age >= lane.floor
+                              and age < case when lane.is_waiting then offer.now else decode('ffff', 'hex') end
+                            order by age limit missing + 1))
+                        end else 0 end as count,
+                      case when (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+                        and (lane.route = any(scope.routes)) = scope.has_only_routes) then case when lane.is_waiting then (
+                          select due_ms from @.live_runs where lane = lane.id and line = '' and age >= greatest(lane.floor, offer.now) order by age limit 1
+                        ) end end as next_ms
+                    from @.lanes lane
+                    where work_mark = offer.work_mark and wake_ms is null
+                    order by queue
+                    limit 33
+                  ) looked
+                ) awake;
+              if (is_calm and not is_absent) is not true then
+                return;
+              end if;
+              is_review := pg_sequence_last_value('@.run_versions'::regclass) % 31 = 0
+                or (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - blocks > 16 + 3 * (lane_count + due_count);
+              exit unordered when needs_order
+                or is_review
+                or lane_count > 32
+                or offer.sent_ms > floor(date_part('epoch', clock_timestamp()) * 1000) + 1000
+                or parked_until_ms is not null
+                and (parked_until_ms <= greatest(offer.now_ms, floor(date_part('epoch', clock_timestamp()) * 1000)) or @.has_future_starts(floor(date_part('epoch', clock_timestamp()) * 1000)));
+              if due_lanes is not null then
+                if cardinality(due_lanes) > 1 then
+                  is_divided := true;
+                  due_lanes := @.shares_of(due_lanes, offer.after_queue, missing);
+                  exit unordered when due_lanes is null;
+                end if;
+                if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
+                  is_met := true;
+                  queued_at := clock_timestamp();
+                  ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
+                  queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+                end if;
+                is_sharing := true;
+                if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+                  return;
+                end if;
+                foreach due in array due_lanes loop
+                  with taken as (
+                    update @.live_runs run
+                    set state = 'running',
+                      owner = offer.worker,
+                      lane = null,
+                      line = null,
+                      age = null,
+                      is_interrupted = null,
+                      deadline_ms = null,
+                      version = (select nextval('@.run_versions')),
+                      keeps_slot = case when is_exempt then keeps_slot when key = any(null::bytea[]) then true end,
+                      claim_label = offer.label,
+                      is_marked = function_name = any(offer.marked)
+                    from (select ctid as row_id
+                      from @.live_runs
+                      where lane = due.id and line = '' and age >= due.floor
+                        and age < case when due.is_waiting then offer.now else decode('ffff', 'hex') end
+                      order by age limit least(due.count, missing) for update skip locked) chosen
+                    where run.ctid = chosen.row_id
+                    returning mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
+                      run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
+                        when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
+                        else ''
+                      end)) as packed
+                  )
+                  select taken.*, is_awaited or exists (select from @.run_waits where mark = any(taken.marks) and listener <> me)
+                  into taken_runs, taken_marks, is_awaited
+                  from (select array_agg(packed) as runs, array_agg(mark) as marks from taken) taken;
+                  missing := missing - coalesce(cardinality(taken_runs), 0);
+                  effects.marks := effects.marks || taken_marks;
+                  effects.claimed := effects.claimed || taken_runs;
+                end loop;
+                -- It has skipped the runs of other claims. Those may still fail, and another lane may have more than its share.
+                if missing > 0 and due_count + missing > abs(offer.runs_max) then
+                  retry_ms := least(retry_ms, offer.now_ms + case when is_divided then 0 else 250 end);
+                end if;
+              end if;
+              is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
+              has_room := offer.others is not null and (missing > 0 or is_exhausted);
+              if (was_idle is true) <> (has_room and offer.listener is not null) then
+                if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
+                  is_met := true;
+                  queued_at := clock_timestamp();
+                  ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
+                  queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+                end if;
+                is_sharing := true;
+                if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+                  return;
+                end if;
+                if has_room then
+                  idled := idled || (offer.id, offer.work_mark, least(retry_ms, parked_until_ms, 'Infinity'))::@.idled_offer;
+                end if;
+                effects := @.note_offer(effects, offer, was_idle is not true, due.queue);
+              end if;
+              effects.answer := float8send(last_version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
+                || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
+                || int4send(is_exhausted::int + 0);
+              if entered is not null and has_room then
+                entered := (select array_agg(entry) from unnest(entered) entry where not (entry.module = scope.module and (entry.queue = any(scope.queues)) = scope.has_only_queues
+                  and (entry.route = any(scope.routes)) = scope.has_only_routes));
+              end if;
+            end;
+          end if;
+          round_answers := coalesce(round_answers, '') || @.sized(array_send(failed)) || @.num(written_version) || @.sized(effects.answer);
+          exit round;
+        end;
+        if is_sharing is null then
+          if not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
+            is_met := true;
+            queued_at := clock_timestamp();
+            ignored := pg_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int);
+            queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+          end if;
+        elsif not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
+          return;
+        end if;
+        is_ordered := true;
+        effects.version := pg_sequence_last_value('@.run_versions'::regclass);
+        if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+          perform set_config('cardumen.expects_dead_rows', 'on', true);
+        end if;
+        if lacks_lanes and written_version is not null then
+          effects.version := nextval('@.run_versions');
           declare
             entering @.live_runs;
-            entered @.lanes;
+            lane @.lanes;
             entered_age bytea;
             woken @.lanes[];
           begin
-            foreach entering in array coalesce((run_round.changes).started || (run_round.changes).changed, '{}') loop
+            foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
               continue when entering.lane is null;
               -- The first of a series of starts has prepared the lane for the younger ones.
-              if (entering.lane = entered.id and entering.age >= entered_age) is not true then
-                entered := @.enter_lane(entering, effects.version);
+              if (entering.lane = lane.id and entering.age >= entered_age) is not true then
+                lane := @.enter_lane(entering, effects.version);
                 entered_age := entering.age;
               end if;
-              woken := woken || entered;
-              if entered.is_grouped then
-                if @.enter_line(entering, entered, effects.version) then
+              woken := woken || lane;
+              if lane.is_grouped then
+                if @.enter_line(entering, lane, effects.version) then
                   null;
                 end if;
               end if;
             end loop;
             effects.woken := effects.woken || woken;
           end;
+          if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+            perform @.enrol_puts(effects, changes.started || changes.changed);
+          end if;
         end if;
-        if (effects.marks[1] % 4 = -1) then
-          perform @.enrol_puts(effects, (run_round.changes).started || (run_round.changes).changed);
-        end if;
-        run_round.changes := null;
       end if;
-    end if;
-    if run_round.changes is distinct from null then
-      effects := @.change_runs(effects, run_round.changes, failed, lost, false);
-      failed := effects.failed;
-      written_version := effects.version;
-    end if;
-    if run_round.commander is not null and run_round.commander = any(failed) is not true then
-      effects := case
-        when run_round.command is null then @.claim(effects, run_round.offer)
-        else @.run_command(effects, run_round.command::jsonb)
-      end;
-    end if;
-    answer := coalesce(answer, '') || @.sized(array_send(failed)) || @.num(written_version) || @.sized(effects.answer);
+      failed := case when is_absent then changes.guarded end;
+      if changes.writes is not null and written_version is null then
+        effects := @.change_runs(effects, changes, failed, lost);
+        failed := effects.failed;
+        written_version := effects.version;
+      end if;
+      if changes.commander is not null and changes.commander = any(failed) is not true then
+        effects := case
+          when changes.command is null then @.claim(effects, changes.offer, is_review is true)
+          else @.run_command(effects, changes.command::jsonb)
+        end;
+      end if;
+      round_answers := coalesce(round_answers, '') || @.sized(array_send(failed)) || @.num(written_version) || @.sized(effects.answer);
+    end;
   end loop;
-  if effects.version > last_version then
-    is_async := is_met is true;
-    ignored := pg_advisory_xact_lock(1128354377, '@.kv'::regclass::oid::int);
-    perform from @.run_waits where mark = any(effects.marks) and listener <> me;
-    if found then
-      perform case
-        when pg_notification_queue_usage() < 0.5
-          then pg_notify('cardumen_' || listener, concat_ws(',', effects.version, case when length(news) < 7900 then news end))
-      end
-      from (
-        select listener, string_agg(mark::text, ',') as news
-        from @.run_waits
-        where mark = any(effects.marks) and listener <> me
-        group by listener
-      ) grouped;
-      is_async := true;
+  if pg_current_xact_id_if_assigned() is null then
+    if is_ordered then
+      select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+        latest.is_async and latest.version > seen_runs[1] as is_async
+      into last_version, calm_version, is_unflushed
+      from @.run_commits latest
+      order by latest.version desc
+      limit 1;
+    end if;
+    is_async := is_unflushed or is_absent or current_setting('synchronous_standby_names') <> '';
+  else
+    is_async := (is_met or is_busy and (is_ordered or is_sharing) or current_setting('synchronous_standby_names') <> '') is true;
+    if is_async or is_ordered or is_awaited then
+      ignored := pg_advisory_xact_lock(1128354377, '@.kv'::regclass::oid::int);
+      -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
+      ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
+      if is_ordered or is_awaited then
+        if exists (select from @.run_waits where mark = any(effects.marks) and listener <> me) then
+          perform case
+            when pg_notification_queue_usage() < 0.5
+              then pg_notify('cardumen_' || listener, concat_ws(',', ticket, case when length(news) < 7900 then news end))
+          end
+          from (
+            select listener, string_agg(mark::text, ',') as news
+            from @.run_waits
+            where mark = any(effects.marks) and listener <> me
+            group by listener
+          ) grouped;
+          is_async := true;
+        end if;
+      end if;
+      if is_ordered then
+        if effects.woken is not null then
+          declare
+            lane @.lanes;
+            entry @.lane_entry;
+          begin
+            foreach lane in array effects.woken loop
+              if (lane.queue, lane.module, lane.route) = (entry.queue, entry.module, entry.route) then
+                entry.count := entry.count + 1;
+                entered[cardinality(entered)] := entry;
+              else
+                entry := (lane.work_mark, lane.module, lane.queue, lane.route, 1, null, null, null)::@.lane_entry;
+                entered := entered || entry;
+              end if;
+            end loop;
+            effects.woken := null;
+          end;
+        end if;
+        if entered is not null then
+          wakes := @.wake_workers(entered, null, me, wake_turn, ticket::text);
+          entered := null;
+        end if;
+        is_async := (is_async or wakes.has_notified or cardinality(effects.marks) > 5) is true;
+      end if;
+      insert into @.run_commits (version, calm_since, is_async, marks) values (ticket, calm_version, is_async, effects.marks);
+      last_version := ticket;
+    else
+      ticket := @.take_ticket();
+    end if;
+  end if;
+  if is_async or attempt > 0 or effects.woken is not null then
+    if attempt > 0 then
+      update @.run_commits set calm_since = version + 1 where version = (select version from @.run_commits order by version desc limit 1);
     end if;
     if effects.woken is not null then
       declare
-        woken @.lanes;
-        previous bytea;
-        offers @.idle_offers[];
-        chosen @.idle_offers;
-        asleep int;
+        lane @.lanes;
+        entry @.lane_entry;
       begin
-        foreach woken in array effects.woken loop
-          if substring(woken.id, 5) is distinct from substring(previous, 5) then
-            previous := woken.id;
-            if current_setting('cardumen.expects_dead_rows', true) = 'on' then
-              offers := array(
-                select idle
-                from @.offers_of(woken) idle
-                where work_mark = woken.work_mark and is_idle and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
-                  and (woken.route = any((scope).routes)) = (scope).has_only_routes)
-              );
-            else
-              offers := array(
-                select idle
-                from @.idle_offers idle
-                where work_mark = woken.work_mark and is_idle and (woken.module = (scope).module and (woken.queue = any((scope).queues)) = (scope).has_only_queues
-                  and (woken.route = any((scope).routes)) = (scope).has_only_routes)
-              );
-            end if;
-            asleep := cardinality(offers);
+        foreach lane in array effects.woken loop
+          if (lane.queue, lane.module, lane.route) = (entry.queue, entry.module, entry.route) then
+            entry.count := entry.count + 1;
+            entered[cardinality(entered)] := entry;
+          else
+            entry := (lane.work_mark, lane.module, lane.queue, lane.route, 1, null, null, null)::@.lane_entry;
+            entered := entered || entry;
           end if;
-          while asleep > 0 loop
-            asleep := asleep - 1;
-            wake_turn := wake_turn + 1;
-            chosen := offers[1 + wake_turn % cardinality(offers)];
-            perform from @.kv where k = chosen.present_key;
-            continue when not found;
-            if chosen.listener = me then
-              own_offers := own_offers || chosen.id;
-            else
-              ignored := case
-                when pg_notification_queue_usage() < 0.5
-                  then pg_notify('cardumen_' || chosen.listener, concat_ws(',', effects.version, chosen.id))
-              end;
-              is_async := true;
-            end if;
-            exit;
-          end loop;
         end loop;
+        effects.woken := null;
       end;
     end if;
-    is_async := is_async or current_setting('synchronous_standby_names') <> '' or (cardinality(effects.marks) > 5) is true;
-    insert into @.run_commits (version, writer, seq, calm_since, is_async, marks, answer)
-    values (effects.version, me, number, calm_version, is_async, effects.marks, answer);
-  else
-    -- It waits for the disk only if it has read a commit that may not be there, or has written a roster.
-    is_async := is_unflushed
-    or is_absent
-    or current_setting('synchronous_standby_names') <> ''
-    or kept_marks is not null and pg_current_xact_id_if_assigned() is not null;
+    -- New revisions after a restart are not marked as pending, so they must not be visible before they are durable.
+    is_async := is_async and has_restarted is not true;
+    if is_async then
+      ignored := set_config('synchronous_commit', 'off', true);
+    end if;
   end if;
-  if attempt > 0 then
-    insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer);
-    update @.run_commits set calm_since = version + 1 where version = (select version from @.run_commits order by version desc limit 1);
-  end if;
-  -- New revisions after a restart are not marked as pending, so they must not be visible before they are durable.
-  if is_async and has_restarted is not true then
-    ignored := set_config('synchronous_commit', 'off', true);
-  end if;
-  return record_send(row(current_setting('synchronous_standby_names') <> '', effects.version, effects.marks, own_offers, wake_turn, effects.claimed, answer, queued_ms));
+  answer := record_send(row(current_setting('synchronous_standby_names') <> '', last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed, round_answers, queued_ms, has_settings))
+  || coalesce(record_send(wakes), '');
 end $$;
 
 -- This runs with the session's "search_path", so every name needs its schema.
 create procedure @.write_runs(
-  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], required_keys bytea[], locked_runs int[], is_busy bool, inout answer bytea) language plpgsql as $$
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
+  run_rounds @.request_round[], required_keys bytea[], locked_runs int[], expects_order bool, is_busy bool, inout answer bytea) language plpgsql as $$
 declare
-  is_flushed boolean;
+  applied pg_catalog.record;
+  ignored pg_catalog.text;
 begin
   loop
     -- The standby has the revision that the client has seen.
@@ -4283,18 +4876,29 @@ begin
       and pg_catalog.current_setting('transaction_isolation') operator(pg_catalog.=) 'read committed') then
       call @.begin_write(seen);
     end if;
-    answer := @.apply_runs(
-      system_id, seen, me, number, attempt, seen_version, wake_turn,
-      run_rounds, required_keys, locked_runs, is_busy);
+    applied := @.apply_runs(
+      system_id, seen, me, number, attempt, seen_runs, wake_turn,
+      run_rounds, required_keys, locked_runs, expects_order, is_busy);
+    answer := applied.answer;
     exit when answer is not null;
     rollback;
-    locked_runs := null;
+    -- It begins again as an ordered request, and if it was one, alone.
+    locked_runs := case when not expects_order then locked_runs end;
+    expects_order := true;
   end loop;
-  if pg_catalog.current_setting('synchronous_commit') operator(pg_catalog.=) 'off' then
-    commit;
-    is_flushed := @.flush();
-  end if;
   commit;
+  -- NOTIFY holds a lock of the whole server until its commit ends, so this transaction waits for no disk.
+  if applied.entered is not null or applied.idled is not null then
+    ignored := pg_catalog.set_config('synchronous_commit', 'off', true);
+    answer := pg_catalog.byteacat(
+      answer, pg_catalog.record_send(@.wake_workers(applied.entered, applied.idled, me, wake_turn, 'Infinity'))
+    );
+    commit;
+  end if;
+  if applied.is_async then
+    ignored := @.flush();
+    commit;
+  end if;
 end $$;
 
 -- The parts of a run between "first_name", inclusive, and "end_name". Long names with one beginning are indexed in the
@@ -4336,8 +4940,8 @@ begin
   );
 end $$;
 
--- Answers with the latest version, the live and the finished runs of the keys, and the parts of each range.
-create function @.read_runs(system_id text, seen bigint, seen_version bigint, keys bytea[], ranges jsonb)
+-- Answers with the latest row of the log, the last version that was drawn, the live and the finished runs of the keys, and the parts of each range.
+create function @.read_runs(system_id text, seen bigint, seen_runs bigint[], keys bytea[], ranges jsonb)
 returns bytea language plpgsql stable set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
@@ -4375,17 +4979,17 @@ begin
       end if;
     end loop;
   end if;
-  return record_send(row(@.shown_version(system_id, seen, seen_version), live, ended, pages));
+  return record_send(row(@.shown_version(system_id, seen, seen_runs), pg_sequence_last_value('@.run_versions'::regclass), live, ended, pages));
 end $$;
 
-create function @.search(system_id text, seen bigint, seen_version bigint, query text, texts bytea[])
+create function @.search(system_id text, seen bigint, seen_runs bigint[], query text, texts bytea[])
 returns bytea language plpgsql stable set search_path = pg_catalog, pg_temp
 set jit = off set enable_seqscan = off set max_parallel_workers_per_gather = 0 set work_mem = '32MB' as $$
 declare
   packed bytea;
 begin
   execute format('select string_agg(packed, null) from (%s) found', query) into packed using texts;
-  return record_send(row(@.shown_version(system_id, seen, seen_version), packed));
+  return record_send(row(@.shown_version(system_id, seen, seen_runs), packed));
 end $$;
 
 -- A constraint also stops a transaction whose snapshot still shows an open system. Adding it waits for those that have

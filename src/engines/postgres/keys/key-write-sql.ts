@@ -3,16 +3,15 @@ import { pieceBytesMax } from '../../../platform/run-store.ts'
 import { findHead, headVariables, isFlushOpenSql, latestSql, trimLock, commitLock } from '../system/commit-order-sql.ts'
 import { news, partKinds, ring } from '../system/engine-sql.ts'
 import {
-  beginEffects,
+  beginOrdered,
   effectsSql,
   endCalm,
   executeRound,
-  findAnswer,
-  lockRuns,
   recordRuns,
   roundAnswerSql,
   runVariables,
 } from '../runs/request-sql.ts'
+import { lockRuns } from '../runs/request-locks-sql.ts'
 import { findVersion } from '../runs/versions-sql.ts'
 import { argumentsOf, byIndex, hasDefaultsSql, hasStandbySql } from '../system/settings-sql.ts'
 
@@ -23,8 +22,8 @@ const roundSteps = 'steps[ends[round + 2] + 1 : ends[round + 5]]'
 const part = (kind: keyof typeof partKinds): string => `answer || int4send(${partKinds[kind]})`
 
 export const requestParameters = `
-  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_version bigint, wake_turn bigint,
-  run_rounds @.run_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
+  system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
+  run_rounds @.request_round[], expects_others bool, marks text, ends int[], steps int[], all_topics bytea[],
   condition_owners int[], condition_keys bytea[], condition_codes bigint[], condition_values bytea[],
   get_owners int[], get_keys bytea[], write_owners int[], write_keys bytea[], write_long_keys bytea[],
   write_values bytea[], write_leases bigint[], recreated int[]`
@@ -60,20 +59,29 @@ const findStanding = `
 
 /** Ends a request that has run before with its stored answer. */
 const answerRepetition = `
-  ${findAnswer('(write_owners is not null or run_rounds is null)')}
+  select seq, earlier.answer
+  into latest_number, answer
+  from @.commits earlier
+  where writer = me and seq >= number
+  order by seq;
+  if latest_number > number then
+    raise 'a later request has overtaken it' using errcode = 'CD003';
+  end if;
+  if answer is null and (found or attempt >= 2 and seen < done) then
+    raise 'its answer was lost, and is no longer kept' using errcode = 'CD003';
+  end if;
   if answer is not null then
     topics := '';
     said := ${news('me', 'marks')};
     if is_async or is_unflushed then
       unflushed := head;
     end if;
-    effects.claimed := null;
     of_runs := record_send(row(${effectsSql}));
     return;
   end if;`
 
 const runRound = `
-  run_round := run_rounds[round / 3 + 1];
+  changes := run_rounds[round / 3 + 1];
   if write_leases is not null then
     lost := ${lostSql};
   end if;
@@ -166,8 +174,7 @@ export const keyWriteRoutines: string = `
 -- "steps" has the indexes of the writes, topic by topic. Those of a topic are followed by its negated index in
 -- "all_topics".
 -- A write without a value is a deletion. "recreated" has the writes whose transaction has deleted their key before.
--- "attempt" is 2 if this request may have run before, 3 if that was long ago, 1 if an earlier one may still run, and
--- otherwise 0.
+-- "attempt" is 2 if this request may have run before, 1 if an earlier one may still run, and otherwise 0.
 -- "run_rounds" has what each round does to runs. "runs/request-sql.ts" executes that.
 -- The request's revisions follow "first". "unflushed" is set if it must commit asynchronously.
 create function @.apply(
@@ -190,6 +197,9 @@ declare
   touched text[];
   topics text;
   ${runVariables}
+  first_version bigint;
+  is_review bool;
+  entered @.lane_entry[];
   has_restarted bool;
   ignored text;
 begin
@@ -205,7 +215,8 @@ begin
   end if;
   if run_rounds is not null then
     ${findVersion}
-    ${beginEffects}
+    ${beginOrdered}
+    first_version := effects.version;
   end if;
   if seen < head then
     perform from @.gaps where before > seen and after < seen;
@@ -222,6 +233,7 @@ begin
   answer := '';
   for round in 1 .. cardinality(ends) - 3 by 3 loop
     declare
+      written_version bigint;
       failed int[];
       lost int[];
       puts int[];
@@ -257,16 +269,21 @@ begin
       fresh := greatest(fresh, head + 1);
     end;
   end loop;
+  -- The answer is stored under a revision, with which it is trimmed.
+  if head = first and effects.version > first_version then
+    head := coalesce(base, head) + 1;
+  end if;
   if head > first or attempt > 0 then
     insert into @.commits (revision, writer, seq, answer) values (head, me, number, answer);
   end if;
   if run_rounds is not null then
-    if effects.version > last_version then
+    if effects.version > first_version or effects.woken is not null then
+      is_async := is_async or ${hasStandbySql};
       ${recordRuns}
     else
       is_async := is_async or is_unflushed;
     end if;
-    of_runs := record_send(row(${effectsSql}));
+    of_runs := record_send(row(${effectsSql})) || coalesce(record_send(wakes), '');
   end if;
   if attempt > 0 then
     ${endCalm}

@@ -2,8 +2,8 @@
  * Executes the transactions of one engine object in the order of the calls.
  *
  * One request is in flight at a time, and the transactions that arrive meanwhile form one commit in the next. The
- * server identifies a request by its writer and number. So a request whose answer was lost can be sent again, and an
- * abandoned request cannot run after a later one.
+ * server identifies a request by its writer and number. So a request with keys whose answer was lost can be sent again,
+ * and an abandoned request cannot run after a later one.
  */
 import { randomInt } from 'node:crypto'
 // An application's test may replace the global timers, which must not strand a write.
@@ -21,7 +21,7 @@ import type { Database } from '../connection/database.ts'
 import { packWakeHashes } from './key-wake-hashes.ts'
 import { isPassing } from '../connection/postgres-failure.ts'
 import { Contention } from '../runs/contention.ts'
-import { isRostersHash } from '../runs/run-wake-hashes.ts'
+import { offerIdMin } from '../runs/known-offers.ts'
 import { mayOvertakeClaim } from '../runs/merged-claims.ts'
 import { type ClaimedRun, claimedRunOf } from '../runs/run-columns.ts'
 import {
@@ -32,13 +32,11 @@ import {
   type Round,
   SharedVersion,
 } from '../runs/run-rounds.ts'
-import { answersKeptMs } from '../runs/versions-sql.ts'
-import type { Row, StoredSystem } from '../system/stored-system.ts'
+import type { StoredSystem } from '../system/stored-system.ts'
 import { Answer, byteas, indexed } from '../system/binary-values.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql, writeWithinSql } from './write-request.ts'
-import { realDateMs } from '../../../os/own-reading.ts'
 
-export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,null)'
+export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,null)'
 
 /** In the result of a transaction of runs alone, the revision has no meaning. */
 const noRevision = revision(1)
@@ -64,10 +62,13 @@ interface Write extends CheckedTransaction {
 /** @param isUnconfirmed - other processes do not know yet that the standby has the commit. */
 type OnWritten = (news: News, isUnconfirmed: boolean, rounds: readonly RoundResult[]) => void
 
-/** @param offers - those of this engine object that the commit wakes. */
+/**
+ * @param wakeHashes - unset if an answer was lost, so that any run may have been written.
+ * @param offers - those of this engine object that the commit wakes.
+ */
 type OnRunsWritten = (
-  version: number,
-  wakeHashes: readonly number[],
+  ticket: number | undefined,
+  wakeHashes: readonly number[] | undefined,
   offers: readonly number[],
   hasStandby: boolean,
 ) => void
@@ -88,8 +89,10 @@ export class WriteQueue {
   readonly #waiting = new WaitingWrites<Write>(() => this.#sendNext())
   readonly #contention = new Contention()
   #endPause: (() => void) | undefined
-  /** Counts the workers that this writer has woken, so that they take turns. */
-  #wakeTurn = randomInt(2 ** 16)
+  /** The offer that this writer has woken last, so that workers take turns. */
+  #wakeTurn = randomInt(offerIdMin, 2 ** 48)
+  /** The latest writes of runs were in a queue with settings, so the next request begins as an ordered one. */
+  #expectsOrder = false
   #requestCount = 0
   /** A worker requires the same key in each request. */
   #required: { readonly key: string; readonly bytes: Buffer } | undefined
@@ -100,6 +103,8 @@ export class WriteQueue {
    */
   #expectsOthersUntilMs = 0
   #isEarlierOpen = false
+  /** This process may have committed runs without learning their wake hashes. */
+  #hasLostAnswer = false
 
   constructor(system: StoredSystem, database: Database, onWritten: OnWritten, onRunsWritten?: OnRunsWritten) {
     this.#onRunsWritten = onRunsWritten
@@ -184,7 +189,8 @@ export class WriteQueue {
     try {
       const isExecuted = requiredKeys !== undefined && (await this.#writeRuns(rounds, taken, requiredKeys))
       if (!isExecuted) await this.#write(rounds, taken)
-      this.#isEarlierOpen = false
+      if (this.#hasLostAnswer) this.#onRunsWritten?.(undefined, undefined, [], false)
+      this.#isEarlierOpen = this.#hasLostAnswer = false
     } catch (error) {
       this.#onFailed(taken, error)
     }
@@ -229,19 +235,9 @@ export class WriteQueue {
     return this.#required.bytes
   }
 
-  /** @param parameters - from `run_rounds` on. */
-  #call(sql: string, parameters: readonly unknown[]): Promise<Row> {
-    const number = ++this.#requestCount
-    const { seenVersion } = this.#system
-    const sentWallMs = realDateMs()
-    const sentMs = monotonicMs()
-    return this.#system.call(this.#database, sql, (isRepeat) => {
-      // See "attempt" in `key-write-sql.ts`.
-      let attempt = this.#isEarlierOpen ? 1 : 0
-      if (isRepeat) attempt = Math.max(monotonicMs() - sentMs, realDateMs() - sentWallMs) > answersKeptMs / 2 ? 3 : 2
-      const own: unknown[] = [this.writer, number, attempt, seenVersion, this.#wakeTurn]
-      return own.concat(parameters)
-    })
+  /** The parameters from `me` to `wake_turn`. See "attempt" in `key-write-sql.ts`. */
+  #headOf(number: number, attempt = Number(this.#isEarlierOpen)): unknown[] {
+    return [this.writer, number, attempt, this.#system.seenRuns, this.#wakeTurn]
   }
 
   /** Resolves to false, with nothing executed, if one of several keys is absent. */
@@ -250,17 +246,34 @@ export class WriteQueue {
     taken: readonly Waiting<Write>[],
     requiredKeys: readonly string[],
   ): Promise<boolean> {
-    const row = await this.#call(writeRunsSql, [
-      packRounds(rounds),
-      this.#bytesOf(requiredKeys),
-      lockedRunsOf(rounds),
-      this.#contention.isBusy,
-    ])
+    const number = ++this.#requestCount
+    let isLost = false
+    const row = await this.#system.call(this.#database, writeRunsSql, (isRepeat) => {
+      isLost = isRepeat
+      if (isLost) return [...this.#headOf(++this.#requestCount, 1), '{}', null, null, true, false]
+      return this.#headOf(number).concat([
+        packRounds(rounds),
+        this.#bytesOf(requiredKeys),
+        lockedRunsOf(rounds),
+        // Only an ordered request checks a new client.
+        this.#expectsOrder || this.#system.seenRecord === 0,
+        this.#contention.isBusy,
+      ])
+    })
     const fields = new Fields(row.answer)
     fields.next()
-    const claimed = this.#onEffects(fields.value(), fields)
+    const hasStandby = fields.value<boolean>()
+    const effects = effectsOf(fields)
+    const { claimed } = effects
     const answers = new Answer(fields.value())
     this.#contention.onAnswered(fields.value(), claimed?.length ?? 0, monotonicMs())
+    this.#expectsOrder = fields.value<boolean | undefined>() ?? this.#expectsOrder
+    this.#onEffects(effects, fields, hasStandby)
+    if (isLost) {
+      this.#hasLostAnswer = true
+      for (const { reject } of taken) reject(lostAnswer())
+      return true
+    }
     if (!answers.hasMore) return false
     let index = 0
     for (const round of rounds) {
@@ -279,17 +292,16 @@ export class WriteQueue {
     return true
   }
 
-  /** Reads the fields of `effectsSql`. Returns the runs that the request has claimed, unless it was repeated. */
-  #onEffects(hasStandby: boolean, fields: Fields): ClaimedRun[] | undefined {
-    const version = fields.value<number>()
-    const wakeHashes = fields.value<number[] | undefined>() ?? []
-    // A request has this wake hash even if it has changed nothing.
-    if (isRostersHash(wakeHashes[0] ?? 0)) wakeHashes.shift()
-    const offers = fields.value<number[] | undefined>() ?? []
-    this.#wakeTurn = fields.value()
-    this.#system.seeVersion(version)
-    this.#onRunsWritten?.(version, wakeHashes, offers, hasStandby)
-    return fields.value<Buffer[] | undefined>()?.map(claimedRunOf)
+  /** @param rest - may have a record of the type `wakes`. */
+  #onEffects({ record, ticket, transaction, wakeHashes }: RunEffects, rest: Fields, hasStandby: boolean): void {
+    let offers: readonly number[] = []
+    if (rest.next() > 0) {
+      this.#wakeTurn = rest.value()
+      offers = rest.value<number[] | undefined>() ?? []
+    }
+    this.#system.seeRecord(record)
+    if (ticket !== undefined) this.#system.seeVersion(ticket, transaction)
+    this.#onRunsWritten?.(ticket, wakeHashes, offers, hasStandby)
   }
 
   async #write(rounds: readonly Round[], taken: readonly Waiting<Write>[]): Promise<void> {
@@ -297,18 +309,24 @@ export class WriteQueue {
     const request = new WriteRequest(rounds)
     const runRounds = taken.some(({ write }) => concernsRuns(write.transaction)) ? packRounds(rounds) : null
     const sentMs = monotonicMs()
-    const row = await this.#call(this.lockWaitMs === undefined ? writeSql : writeWithinSql(this.lockWaitMs), [
-      runRounds,
-      sentMs < this.#expectsOthersUntilMs,
-      wakeHashes,
-      ...request.parameters(),
-    ])
+    const number = ++this.#requestCount
+    const parameters = [runRounds, sentMs < this.#expectsOthersUntilMs, wakeHashes, ...request.parameters()]
+    const row = await this.#system.call(
+      this.#database,
+      this.lockWaitMs === undefined ? writeSql : writeWithinSql(this.lockWaitMs),
+      (isRepeat) => {
+        this.#hasLostAnswer ||= isRepeat && runRounds !== null
+        return this.#headOf(number, isRepeat ? 2 : undefined).concat(parameters)
+      },
+    )
     const answer = new Answer(row.answer)
     const first = answer.number()
     const hasStandby = answer.int() === 1
     const written = request.resultsOf(answer)
-    const effects = new Fields(answer.rest())
-    const claimed = runRounds !== null && effects.next() > 0 ? this.#onEffects(hasStandby, effects) : undefined
+    const fields = new Fields(answer.rest())
+    const effects = runRounds !== null && fields.next() > 0 ? effectsOf(fields) : undefined
+    if (effects !== undefined) this.#onEffects(effects, fields, hasStandby)
+    const claimed = effects?.claimed
     const topics = new Set(written.flatMap((round) => [...round.topics]))
     let index = 0
     let span: Span | undefined
@@ -336,9 +354,39 @@ export class WriteQueue {
     for (const { reject } of taken) reject(error)
     if (!isCardumenError(error)) return
     this.#isEarlierOpen ||= error.executed === 'unknown'
+    this.#hasLostAnswer ||= this.#isEarlierOpen
     if (!isPassing(error)) return
     this.#waiting.failUnsent(error)
   }
+}
+
+interface RunEffects {
+  /** The latest row of the log. */
+  readonly record: number
+  /** These two are set if the request has written. */
+  readonly ticket: number | undefined
+  readonly transaction: number | undefined
+  readonly wakeHashes: readonly number[]
+  /** Unset if the request was repeated. */
+  readonly claimed: readonly ClaimedRun[] | undefined
+}
+
+/** Reads the fields of `effectsSql`. */
+function effectsOf(fields: Fields): RunEffects {
+  return {
+    record: fields.value(),
+    ticket: fields.value(),
+    transaction: fields.value(),
+    wakeHashes: fields.value<number[] | undefined>() ?? [],
+    claimed: fields.value<Buffer[] | undefined>()?.map(claimedRunOf),
+  }
+}
+
+/** The request has been committed, or never will be. */
+export function lostAnswer(): CardumenError {
+  return new CardumenError('engine-failed', 'The answer of the database to a write of runs was lost.', {
+    executed: 'unknown',
+  })
 }
 
 /** Undefined unless these are transactions of runs alone, which need nothing of the keys but that a few are present. */

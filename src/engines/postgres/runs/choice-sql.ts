@@ -135,9 +135,7 @@ const findTaker = `
   taker := @.taker_of(first.lane, served, others, places, takers);
   continue when taker is null;
   if places is null and (whole.running > 0 or taker = any(takers) or others[taker].has_only_routes) then
-    counted := @.places_of(effects, others, served);
-    effects := counted.effects;
-    places := counted.places;
+    places := @.places_of(effects, others, served);
     taker := @.taker_of(first.lane, served, others, places, takers);
     continue when taker is null;
   end if;`
@@ -322,19 +320,18 @@ begin
 end $$;
 
 -- How many places under a queue's limits each scope may take.
-create function @.places_of(inout effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
+create function @.places_of(effects @.run_effects, scopes @.scope[], lanes @.lanes[], out places float8[])
 language plpgsql as $$
 declare
   other @.scope;
-  running record;
+  row_ids tid[];
 begin
   foreach other in array scopes loop
     if not exists (select from unnest(lanes) lane where ${isInScopeSql('other', 'lane')}) then
       places := places || 0::float8;
       continue;
     end if;
-    running := @.running_rows(effects, other.module);
-    effects := running.effects;
+    row_ids := @.running_rows(effects, other.module);
     places := places || (
       select greatest(
         other.slots - count(*),
@@ -343,7 +340,7 @@ begin
       from (
         select module, route, owner, case when is_exempt then '' else queue end as queue
         from @.live_runs
-        where ctid = any(running.row_ids)
+        where ctid = any(row_ids)
       ) run
       where ${isInScopeSql('other', 'run')} or run.owner = any(other.workers)
     );
@@ -465,7 +462,7 @@ end $$;
 -- - "retry_ms", when time alone may allow another run, or -Infinity if the choice was cut short.
 -- A rank is contested if a named group has a candidate in it.
 create function @.choose_runs(
-  inout effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, settings @.queues, wanted int,
+  effects @.run_effects, offer @.offer, scope @.scope, of_queue bytea, settings @.queues, wanted int,
   clock_ms float8,
   out keys bytea[], out keepers bytea[], out lender @.live_runs, out budgets @.budget[], out whole @.budget,
   out groups bytea[], out ranks int[], out turn_head bytea, out turn_names bytea[], out floors @.candidate[],
@@ -497,7 +494,6 @@ declare
   behind_count int;
   ignored_count int;
   others @.scope[];
-  counted record;
   places float8[];
   taker int;
   takers int[];

@@ -7,6 +7,7 @@
 import { pieceBytesMax, pieceRowsMax } from '../../../platform/run-store.ts'
 import { endOffset, removalOffset } from './run-wake-hashes.ts'
 import type { Query } from './packed-queries.ts'
+import { nextVersionSql } from './tables-sql.ts'
 
 /**
  * One record with `from_ms` for `remove_expired`, which is null if there is nothing to remove. Beside an old snapshot, this
@@ -88,10 +89,10 @@ declare
   whole_ids bigint[];
   row_count bigint := 0;
   bytes bigint := 0;
-  unfinished @.run_changes;
+  unfinished @.request_round;
 begin
   if @.remove_left_parts() then
-    effects.version := effects.version + 1;
+    effects.version := ${nextVersionSql};
     effects.answer := int4send(1);
     return effects;
   end if;
@@ -121,7 +122,7 @@ begin
     delete from @.ended_runs where ctid = any(row_ids);
     delete from @.run_inputs where run = any(ids);
     delete from @.run_parts where run = any(whole_ids);
-    effects.version := effects.version + 1;
+    effects.version := ${nextVersionSql};
   end if;
   select coalesce(array_agg((0, key, null, null, null, null, null, true, null)::@.run_write), '{}'),
     array_agg(mark) || array_agg(mark + ${endOffset}) || array_agg(mark + ${removalOffset})
@@ -133,7 +134,7 @@ begin
     order by expires_ms
     limit runs_max - cardinality(ids)
   ) expired;
-  effects := @.change_runs(effects, unfinished, null, null, false);
+  effects := @.change_runs(effects, unfinished, null, null);
   effects.answer := int4send(cardinality(ids) + cardinality(unfinished.writes));
   return effects;
 end $$;

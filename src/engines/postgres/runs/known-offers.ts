@@ -27,6 +27,10 @@ export class KnownOffers {
   readonly #byName = new BoundedMap<string, KnownOffer>(offersMax)
   #latest: { readonly offer: Offer; readonly known: KnownOffer } | undefined
 
+  ofWork(wakeHash: number): KnownOffer[] {
+    return [...this.byId.values().filter((known) => known.wakeHash === wakeHash)]
+  }
+
   of(offer: Offer): KnownOffer {
     if (this.#latest !== undefined && isSame(this.#latest.offer, offer)) return this.#latest.known
     const { worker, whilePresent, module, queues, routes } = offer

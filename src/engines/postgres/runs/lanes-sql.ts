@@ -76,6 +76,12 @@ export function floorSql(place: string): string {
   return `substring(${place}, 1, ${ageHeadBytes})`
 }
 
+/** Whether claims would miss a run that enters the lane as it is: the run is below the floor, or due before the lane wakes. */
+export function mustOpenLaneSql(lane: string, run: string): string {
+  return `(not ${lane}.is_grouped and ${run}.age < ${lane}.floor
+    or ${lane}.wake_ms is not null and (not ${lane}.is_waiting or ${run}.due_ms < ${lane}.wake_ms))`
+}
+
 export function placeSql(turn: string, age: string): string {
   return `greatest(${age}, ${turn} || ${age})`
 }
@@ -200,9 +206,7 @@ begin
     )
     returning *
     into entered;
-  elsif not entered.is_grouped and run.age < entered.floor
-    or entered.wake_ms is not null and (not entered.is_waiting or run.due_ms < entered.wake_ms)
-  then
+  elsif ${mustOpenLaneSql('entered', 'run')} then
     update @.lanes
     set floor = case when is_grouped then floor else least(floor, ${floorSql('run.age')}) end, wake_ms = null
     where ${isLaneSql('entered.queue', 'run.lane')};

@@ -1,7 +1,7 @@
 /** The statements that read all parts and a queue's endings. Each has one column, `packed`, with a record for each row. */
 import type { PartName } from '../../../platform/run-store.ts'
 import { indexedName } from './run-parameters.ts'
-import { packedPartSql, packedRunSql, readClockMsSql, wholeKeySql } from './run-columns.ts'
+import { packedPartSql, readClockMsSql, wholeKeySql } from './run-columns.ts'
 
 /** A page of endings ends with the commit that has this many. */
 const endingsPerPage = 1_000
@@ -56,7 +56,10 @@ export function allPartsQuery(after: PartName | undefined, partsMax: number): Qu
   }
 }
 
-/** One record, with how long the queue still records, the version after which it has all endings, and a page of them. */
+/**
+ * One record, with how long the queue still records, the version after which it has all endings, the next cursor,
+ * and a page of endings. Only ordered requests record endings, so none commits after one with a greater version.
+ */
 export function endingsQuery(queue: string, cursor: number | undefined): Query {
   return (bind) => {
     const after = `
@@ -64,7 +67,8 @@ export function endingsQuery(queue: string, cursor: number | undefined): Query {
       where queue = settings.id and version > ${bind(cursor ?? Number.MAX_SAFE_INTEGER)}::bigint`
     return `
       select record_send(row(
-        followed_until_ms - ${readClockMsSql}, endings_after, page_end,
+        followed_until_ms - ${readClockMsSql}, endings_after,
+        coalesce(page_end, greatest(endings_after, (select max(version) from @.endings where queue = settings.id))),
         (
           select string_agg(record_send(row(key, state, at_ms)), '' order by version, position)
           ${after} and version <= coalesce(page_end, ${Number.MAX_SAFE_INTEGER})
@@ -76,12 +80,4 @@ export function endingsQuery(queue: string, cursor: number | undefined): Query {
       ) page on true
       where settings.id = ${bind(queue)} and followed_until_ms is not null`
   }
-}
-
-/** The runs that claims with these versions have taken, and that have not changed since. */
-export function claimedQuery(versions: readonly number[]): Query {
-  return (bind) => `
-    select ${packedRunSql('run.state')} as packed
-    from @.live_runs run
-    where state = 'running' and claim_label is not null and version in (${versions.map(bind).join()})`
 }

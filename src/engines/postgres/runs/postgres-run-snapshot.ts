@@ -5,7 +5,7 @@ import { recordOf } from '../connection/binary-records.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './postgres-queue-rows.ts'
 import { indexedName } from './run-parameters.ts'
 import { entriesOf, namedPartsOf, packedPartSql, packedRunSql, wholeKeySql } from './run-columns.ts'
-import { latestVersionSql, nameBytesMax } from './tables-sql.ts'
+import { lastDrawnSql, latestRecordSql, nameBytesMax } from './tables-sql.ts'
 
 const rowsPerPage = 256
 const allRunsSql = '(select * from @.live_runs union all select * from @.ended_runs) run'
@@ -86,7 +86,7 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
 
   const [totals] = await packedOf(`
     select record_send(row(
-      ${latestVersionSql}, (select count(*) from @.run_inputs) + (select count(*) from @.run_parts)
+      greatest(${latestRecordSql}, ${lastDrawnSql}), (select count(*) from @.run_inputs) + (select count(*) from @.run_parts)
     )) as packed`)
   const [latestVersion, itemCount] = recordOf<[number, number]>(totals)
   return { latestVersion, itemCount, items, runs, has, part }

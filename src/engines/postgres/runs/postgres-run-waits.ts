@@ -1,8 +1,9 @@
 /**
  * The calls of `until` of one engine object. `waits-sql.ts` is the server's side.
  *
- * A new subject is checked once. From then on, its wait ends when a later commit has one of its wake hashes. This process learns
- * the wake hashes from its own requests, from notifications, and from a poll.
+ * A new subject's wake hashes are registered, and the subject is then checked once. From then on, its wait ends when a later
+ * commit has one of them. This process learns the wake hashes from its own requests, from notifications, and from a poll.
+ * Many commits set a deadline, and few matter, so that subject is not registered. Polls check it again.
  */
 import type { Signal } from '../../../base/signal.ts'
 import type { Subject } from '../../../platform/run-store.ts'
@@ -12,24 +13,28 @@ import { nextPollMs, pollMsMin, quietPollMs } from '../system/poll-pauses.ts'
 import type { StoredSystem } from '../system/stored-system.ts'
 import { intsOrNull } from '../system/binary-values.ts'
 import { type KnownOffer, KnownOffers, offerIdMin } from './known-offers.ts'
-import { deadlineHash, endingHash, endOffset, wakeHashOf, partHashOf, removalOffset } from './run-wake-hashes.ts'
+import { endingHash, endOffset, wakeHashOf, partHashOf, removalOffset } from './run-wake-hashes.ts'
 import { indexedName, jsonBytes, jsonNumber } from './run-parameters.ts'
+import { lockedRunsMax } from './run-rounds.ts'
 import { waitsRenewedMs } from './versions-sql.ts'
 
 /** The pause between polls while notifications arrive, or while only deadlines are awaited. */
 const slowPollMs = 1_200
+const deadlinesPollMs = 1_000
 /** A quiet store is only asked for its version. After this many such polls, one also checks that the system is still open. */
 const shortPollsMax = 16
 const subjectsPerCheckMax = 1_024
 /** With more wake hashes, a poll reads those of all commits. */
 const polledHashesMax = 64
 
+const awaitRunsSql = 'call @.await_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,null)'
+
 /** Work is never checked, since its claim has done that. */
 type CheckedSubject = Exclude<Subject, { kind: 'work' }>
 
 interface WorkWait {
   readonly offer: KnownOffer
-  /** The offer would get no run at this version. */
+  /** No recorded commit up to this version gives the offer a run. */
   since: number
   /** The worker claims at this time anyway. */
   readonly retryMs: number
@@ -39,7 +44,7 @@ interface WorkWait {
 interface Wait {
   readonly subject: CheckedSubject
   readonly wakeHashes: readonly number[]
-  /** The subject did not hold at this version. Unset until it is checked. */
+  /** The subject did not hold at this row of the log. Unset until it is registered and checked. */
   since: number | undefined
   /** The latest version that is known to have one of the wake hashes. */
   hashVersion: number
@@ -60,11 +65,17 @@ export class RunWaits {
   /** The wake hashes that this process has in `run_waits`, and those of them that it no longer needs. */
   readonly #registered = new Set<number>()
   readonly #dropped = new Set<number>()
+  /** The wake hashes of the works that this process has waited for while it was no listener. */
+  readonly #workHashes = new Set<number>()
   #renewedAtMs = monotonicMs()
   #timer: NodeJS.Timeout | undefined
   #pollAtMs = Infinity
   #pollMs = pollMsMin
   #shortPollsLeft = 0
+  /** What the latest whole poll has found: the answer of `poll_runs` before it, and the latest row of the log. */
+  #polled = { drawn: -1, record: Infinity }
+  #deadlinesCheckedAtMs = 0
+  #deadlineCount = 0
   #isListening = false
   #isChecking = false
   #isPolling = false
@@ -101,6 +112,9 @@ export class RunWaits {
     }
     signal.addEventListener('abort', end)
     this.#workWaits = this.#workWaits.concat([{ offer, since: offer.claimedVersion, retryMs: offer.retryMs, end }])
+    if (this.#isListening || this.#registered.has(offer.wakeHash)) return
+    this.#workHashes.add(offer.wakeHash)
+    void this.#checkAll()
   }
 
   #awaitSubject(subject: CheckedSubject, signal: Signal, resolve: () => void): void {
@@ -112,15 +126,16 @@ export class RunWaits {
     const wait: Wait = { subject, wakeHashes: wakeHashesOf(subject), since: undefined, hashVersion: 0, end }
     signal.addEventListener('abort', end)
     this.#waits.add(wait)
+    if (subject.kind === 'deadline') this.#deadlineCount++
     for (const wakeHash of wait.wakeHashes)
       this.#byHash.set(wakeHash, (this.#byHash.get(wakeHash) ?? new Set()).add(wait))
     this.#checkSoon(wait)
   }
 
   /** Call this after a commit of this engine object. Other members are likely to respond, so polling speeds up. */
-  onWritten(version: number, wakeHashes: readonly number[], offers: readonly number[]): void {
-    for (const wakeHash of wakeHashes) this.#onHash(wakeHash, version, !this.#isListening)
-    for (const id of offers) this.#wake(id, version)
+  onWritten(wakeHashes: readonly number[], offers: readonly number[]): void {
+    for (const wakeHash of wakeHashes) this.#onHash(wakeHash, Infinity)
+    for (const id of offers) this.#wake(id, Infinity)
     if (wakeHashes.length > 0) this.#pollMs = pollMsMin
     this.#pollLater()
   }
@@ -133,7 +148,7 @@ export class RunWaits {
     for (let index = 1; index < items.length; index++) {
       const item = Number(items[index])
       if (item >= offerIdMin) this.#wake(item, version)
-      else this.#onHash(item, version, false)
+      else this.#onHash(item, version)
     }
   }
 
@@ -141,9 +156,19 @@ export class RunWaits {
   setListening(isListening: boolean): void {
     if (isListening === this.#isListening) return
     this.#isListening = isListening
+    if (isListening) {
+      for (const wakeHash of this.#workHashes) this.#dropped.add(wakeHash)
+      this.#workHashes.clear()
+    }
     this.#renew()
     this.wakeWorkers()
     this.#pollLater()
+  }
+
+  /** Call this if commits may have been missed. */
+  checkAgain(): void {
+    this.#renew()
+    this.wakeWorkers()
   }
 
   /** Makes every waiting worker of this process claim again. */
@@ -158,7 +183,7 @@ export class RunWaits {
   }
 
   #remove(wait: Wait): void {
-    this.#waits.delete(wait)
+    if (this.#waits.delete(wait) && wait.subject.kind === 'deadline') this.#deadlineCount--
     this.#unchecked.delete(wait)
     for (const wakeHash of wait.wakeHashes) {
       const waits = this.#byHash.get(wakeHash)
@@ -179,23 +204,23 @@ export class RunWaits {
     woken?.end()
   }
 
-  /**
-   * @param isPolled - workers and deadlines do not react to each commit while notifications arrive.
-   * @param nextRunMs - if the wake hash is that of a work, it has no run to give before this time.
-   */
-  #onHash(wakeHash: number, version: number, isPolled: boolean, nextRunMs = -Infinity): void {
-    if (isPolled)
-      for (const wait of this.#workWaits)
-        if (wait.offer.wakeHash === wakeHash && version > wait.since && mayGain(wait, nextRunMs)) wait.end()
+  /** It also reaches the workers whose claims are on their way. */
+  #wakeWork(wakeHash: number, version: number): void {
+    for (const offer of this.offers.ofWork(wakeHash))
+      if (version > offer.claimedVersion) offer.wokenVersion = Math.max(offer.wokenVersion, version)
+    for (const wait of this.#workWaits) if (wait.offer.wakeHash === wakeHash && version > wait.since) wait.end()
+  }
+
+  /** @param version - the commit's row of the log, or Infinity for an own commit, which may have none. */
+  #onHash(wakeHash: number, version: number): void {
+    if (this.#workHashes.has(wakeHash)) this.#wakeWork(wakeHash, version)
     const waits = this.#byHash.get(wakeHash)
     if (waits === undefined) return
     for (const wait of waits) {
-      const { kind } = wait.subject
-      if (!isPolled && !isNotified(wait)) continue
       wait.hashVersion = Math.max(wait.hashVersion, version)
-      if (version <= (wait.since ?? Infinity)) continue
-      // These wake hashes stand for all deadlines, and for all queues.
-      if (kind === 'deadline' || kind === 'ending') this.#checkSoon(wait)
+      if (wait.since === undefined || version <= wait.since) continue
+      // This wake hash stands for all queues.
+      if (wait.subject.kind === 'ending') this.#checkSoon(wait)
       else wait.end()
     }
   }
@@ -206,8 +231,9 @@ export class RunWaits {
     this.#registered.clear()
     for (const wait of this.#waits) {
       if (wait.subject.kind === 'ending') wait.end()
-      else if (this.#isListening && isNotified(wait)) this.#checkSoon(wait)
+      else this.#checkSoon(wait)
     }
+    void this.#checkAll()
   }
 
   #checkSoon(wait: Wait): void {
@@ -216,15 +242,23 @@ export class RunWaits {
     void this.#checkAll()
   }
 
+  /** The works that are not registered yet, or those that are no longer needed. */
+  get #hasOtherWorks(): boolean {
+    if (this.#isListening) return this.#dropped.values().some((wakeHash) => this.offers.ofWork(wakeHash).length > 0)
+    return !this.#workHashes.isSubsetOf(this.#registered)
+  }
+
   /** After a failure, the next poll continues. */
   async #checkAll(): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true
     try {
-      while (this.#unchecked.size > 0) {
+      while (this.#unchecked.size > 0 || this.#hasOtherWorks) {
         // Callers that were just answered get the chance to join.
         await new Promise((resolve) => setImmediate(resolve))
-        if (this.#unchecked.size > 0) await this.#check([...this.#unchecked.values().take(subjectsPerCheckMax)])
+        if (this.#isClosed) break
+        const waits = [...this.#unchecked.values().take(subjectsPerCheckMax)]
+        if (waits.length > 0 || this.#hasOtherWorks) await this.#check(waits)
       }
     } catch (error) {
       this.#onFailed(error)
@@ -233,27 +267,41 @@ export class RunWaits {
   }
 
   async #check(waits: readonly Wait[]): Promise<void> {
-    const wanted = new Set(this.#isListening ? waits.filter(isNotified).flatMap(({ wakeHashes }) => wakeHashes) : [])
-    const added = [...wanted].filter((wakeHash) => !this.#registered.has(wakeHash))
-    const dropped = [...this.#dropped].filter((wakeHash) => !this.#byHash.has(wakeHash))
+    const fresh = waits.filter(({ wakeHashes }) => wakeHashes.some((wakeHash) => !this.#registered.has(wakeHash)))
+    const works = this.#workHashes.difference(this.#registered)
+    const added = [...works.union(new Set(fresh.flatMap(({ wakeHashes }) => wakeHashes)))]
+    const dropped = [...this.#dropped].filter((hash) => !this.#byHash.has(hash) && !this.#workHashes.has(hash))
     this.#dropped.clear()
     for (const wakeHash of dropped) this.#registered.delete(wakeHash)
-    // If this request fails, the next one only reads, and the poll serves these wake hashes.
-    for (const wakeHash of added) this.#registered.add(wakeHash)
     for (const wait of waits) wait.hashVersion = 0
     const subjects = JSON.stringify(waits.map(({ subject }, index) => ({ index, ...packedSubject(subject) })))
-    const values = [subjects, this.#writer, intsOrNull(added), intsOrNull(dropped)]
-    const [version, held = []] = await this.#system.readRuns<[number, number[]?]>(
-      this.#database,
-      'call @.await_runs($1,$2,$3,$4,$5,$6,$7,null)',
-      values,
-    )
+    const ask = (...changes: readonly unknown[]): Promise<[number, number[]?]> =>
+      this.#system.readRuns(this.#database, awaitRunsSql, [subjects, this.#writer, ...changes])
+    const locksLines = works.size > 0 || fresh.some(({ subject }) => isChangedUnderLines(subject))
+    const renewedAtMs = this.#renewedAtMs
+    let answer: [number, number[]?]
+    try {
+      answer = await ask(intsOrNull(added), intsOrNull(dropped), lockedRunsOf(fresh), locksLines, this.#isListening)
+    } catch (error) {
+      // A full disk or a role that only reads cannot register. Each poll then checks the subjects.
+      if (added.length === 0) throw error
+      for (const index of (await ask(null, null, null, false, false))[1] ?? []) waits[index]?.end()
+      throw error
+    }
+    const [version, held = []] = answer
+    if (this.#renewedAtMs !== renewedAtMs) return
+    for (const wakeHash of added) {
+      this.#registered.add(wakeHash)
+      if (!this.#byHash.has(wakeHash) && !this.#workHashes.has(wakeHash)) this.#dropped.add(wakeHash)
+    }
     for (const index of held) waits[index]?.end()
     for (const wait of waits) {
       if (wait.hashVersion > version) continue
       wait.since = version
       this.#unchecked.delete(wait)
     }
+    // A run may have been started without a record before now.
+    for (const wakeHash of works) this.#wakeWork(wakeHash, Infinity)
   }
 
   /** Schedules the next poll, unless one comes sooner. */
@@ -272,7 +320,7 @@ export class RunWaits {
   }
 
   get #pauseMs(): number {
-    return this.#isListening || this.#waitCount === this.#byHash.get(deadlineHash)?.size ? slowPollMs : this.#pollMs
+    return this.#isListening || this.#waitCount === this.#deadlineCount ? slowPollMs : this.#pollMs
   }
 
   async #poll(): Promise<void> {
@@ -290,34 +338,39 @@ export class RunWaits {
     const polled = [...this.#waits].filter(({ since }) => since !== undefined)
     const workers = this.#workWaits
     const since = [...polled, ...workers].reduce((least, wait) => Math.min(least, wait.since ?? least), Infinity)
-    if (since === Infinity || (await this.#isStillAt(since))) return
-    const workHashes = workers.map(({ offer }) => offer.wakeHash)
-    const wakeHashes = new Set([...polled.flatMap((wait) => wait.wakeHashes), ...workHashes])
-    const wanted = wakeHashes.size > polledHashesMax ? null : intsOrNull([...wakeHashes])
-    // Without notifications, a poll is the first to find a new run, so it need not ask whether that is left.
-    const works = this.#isListening ? intsOrNull(workHashes) : null
-    const [version, isComplete, found = [], versions = [], nextRunsMs = []] = await this.#system.readRuns<
-      [number, boolean, number[]?, number[]?, number[]?]
+    if (since === Infinity) return
+    const drawn = await this.#readDrawn()
+    const isQuiet = drawn >= 0 && drawn === this.#polled.drawn && since >= this.#polled.record
+    if (isQuiet && this.#shortPollsLeft-- > 0) return
+    const wakeHashes = new Set([...polled.flatMap((wait) => wait.wakeHashes), ...this.#workHashes])
+    const wanted = wakeHashes.size > polledHashesMax ? null : `{${[...wakeHashes].join()}}`
+    const listeners = this.#isListening ? workers : []
+    const works = intsOrNull(listeners.map(({ offer }) => offer.wakeHash))
+    const [version, nextRunsMs = [], isComplete, found = [], versions = []] = await this.#system.readRuns<
+      [number, number[] | undefined, boolean, number[]?, number[]?]
     >(this.#database, 'select @.marks_since($1,$2,$3,$4,$5,$6) answer', [since, wanted, works])
-    this.#shortPollsLeft = version === since ? shortPollsMax : 0
+    this.#shortPollsLeft = shortPollsMax
     if (found.some((wakeHash) => wakeHashes.has(wakeHash))) this.#pollMs = pollMsMin
-    for (const [index, wakeHash] of found.entries())
-      this.#onHash(wakeHash, versions[index] as number, true, nextRunsMs[index])
-    for (const wait of polled) {
-      if (wait.since === undefined || !this.#waits.has(wait)) continue
-      if (isComplete) wait.since = Math.max(wait.since, version)
-      else this.#checkSoon(wait)
-    }
-    for (const wait of workers) {
-      if (isComplete) wait.since = Math.max(wait.since, version)
-      else wait.end()
-    }
+    for (const [index, wakeHash] of found.entries()) this.#onHash(wakeHash, versions[index] as number)
+    for (const [index, wait] of listeners.entries()) if (mayGain(wait, nextRunsMs[index] ?? Infinity)) wait.end()
+    for (const wait of [...polled, ...workers]) if (wait.since !== undefined) wait.since = Math.max(wait.since, version)
+    // A restart may also have lost the rows of "run_waits".
+    if (!isComplete) this.checkAgain()
+    this.#polled = { drawn: isQuiet || this.#checkDeadlines(polled) ? drawn : -1, record: version }
   }
 
-  async #isStillAt(version: number): Promise<boolean> {
-    if (this.#pauseMs < quietPollMs || this.#shortPollsLeft-- <= 0) return false
-    // After a failure, the read of the wake hashes finds and reports the cause.
-    return (await this.#system.poll(this.#database, 'poll_runs').catch(() => undefined)) === version
+  /** Returns false if that was done only a moment ago, and must wait. */
+  #checkDeadlines(waits: readonly Wait[]): boolean {
+    if (this.#deadlineCount === 0) return true
+    if (monotonicMs() - this.#deadlinesCheckedAtMs < deadlinesPollMs) return false
+    this.#deadlinesCheckedAtMs = monotonicMs()
+    for (const wait of waits) if (wait.subject.kind === 'deadline' && this.#waits.has(wait)) this.#checkSoon(wait)
+    return true
+  }
+
+  /** Resolves to -1 if it is unknown. After a failure, the read of the wake hashes finds and reports the cause. */
+  async #readDrawn(): Promise<number> {
+    return this.#pauseMs < quietPollMs ? -1 : await this.#system.poll(this.#database, 'poll_runs').catch(() => -1)
   }
 
   #onFailed(error: unknown): void {
@@ -331,8 +384,15 @@ function mayGain({ retryMs }: WorkWait, nextRunMs: number): boolean {
   return nextRunMs === -Infinity || nextRunMs < retryMs
 }
 
-function isNotified({ subject }: Wait): boolean {
-  return subject.kind !== 'deadline'
+/** A claim changes a run, and an ending is recorded, under the lines' lock. */
+function isChangedUnderLines(subject: CheckedSubject): boolean {
+  return subject.kind === 'ending' || (subject.kind === 'change' && subject.part === undefined)
+}
+
+/** The parameter `locked_runs`, in the order in which writers take these locks. */
+function lockedRunsOf(waits: readonly Wait[]): string | null {
+  const wakeHashes = new Set(waits.flatMap(({ subject }) => ('key' in subject ? wakeHashOf(subject.key) : [])))
+  return wakeHashes.size > lockedRunsMax ? null : `{${[...wakeHashes].sort((left, right) => left - right).join()}}`
 }
 
 function wakeHashesOf(subject: CheckedSubject): number[] {
@@ -343,7 +403,7 @@ function wakeHashesOf(subject: CheckedSubject): number[] {
       if (subject.part === undefined) return [wakeHashOf(subject.key)]
       return [partHashOf(subject.key, subject.part), wakeHashOf(subject.key) + removalOffset]
     case 'deadline':
-      return [deadlineHash]
+      return []
     case 'ending':
       return [endingHash]
   }

@@ -1,7 +1,7 @@
 /** The changes of a queue's settings. Like all writes of the store, they are commands of a request. */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
-import { latestStartSql } from './tables-sql.ts'
+import { latestStartSql, nextVersionSql } from './tables-sql.ts'
 
 /** A queue records its endings for longer than it must, so that few calls of `endings` need a write. */
 const followedMs = endingsKeptMs * 1.2
@@ -37,7 +37,7 @@ declare
   has_own bool;
   woken @.lanes[];
 begin
-  effects.version := effects.version + 1;
+  effects.version := ${nextVersionSql};
   effects.answer := null;
   insert into @.queues (id) values (given.id) on conflict do nothing;
   select * into old from @.queues where id = given.id;

@@ -1,7 +1,7 @@
 /** The reads of runs by their keys. The other reads are in `search-sql.ts` and `packed-queries.ts`. */
 import { byIndex } from '../system/settings-sql.ts'
 import { packedPartSql, packedRunSql, shownStateSql } from './run-columns.ts'
-import { nameBytesMax } from './tables-sql.ts'
+import { lastDrawnSql, nameBytesMax } from './tables-sql.ts'
 
 /** A bound above the hash that ends a long name's indexed form. */
 const afterHashSql = `decode(repeat('ff', 33), 'hex')`
@@ -49,8 +49,8 @@ begin
   );
 end $$;
 
--- Answers with the latest version, the live and the finished runs of the keys, and the parts of each range.
-create function @.read_runs(system_id text, seen bigint, seen_version bigint, keys bytea[], ranges jsonb)
+-- Answers with the latest row of the log, the last version that was drawn, the live and the finished runs of the keys, and the parts of each range.
+create function @.read_runs(system_id text, seen bigint, seen_runs bigint[], keys bytea[], ranges jsonb)
 returns bytea language plpgsql stable ${byIndex} as $$
 declare
   live bytea;
@@ -85,6 +85,6 @@ begin
       end if;
     end loop;
   end if;
-  return record_send(row(@.shown_version(system_id, seen, seen_version), live, ended, pages));
+  return record_send(row(@.shown_version(system_id, seen, seen_runs), ${lastDrawnSql}, live, ended, pages));
 end $$;
 `

@@ -5,9 +5,9 @@
  * roster* lists the keys of the running runs. A roster may list too much, but never too little, so it does not change
  * which runs a claim takes.
  *
- * A claim begins a roster when it meets many dead rows. Until then, no job writes one. A commit that keeps all rosters
- * complete has the *rosters' wake hash* as its first wake hash, which it takes over from the commit before. So any other commit
- * ends them. So does the first claim after `lifeMs`, since only a search shows that the snapshot is gone.
+ * A claim begins a roster when it meets many dead rows. Until then, no job writes one. While the sequence `rosters_began`
+ * has a time, every request is ordered and keeps all rosters complete. The first claim after `lifeMs` ends them, since
+ * only a search shows that the snapshot is gone.
  *
  * A roster is a row of `tallies`, so that it is tidied away with those, and no role needs a new right:
  * - `turns` has the entries, and is null if they became too large;
@@ -16,21 +16,18 @@
  * - `interrupted` is when such a time was last set;
  * - `kept` is how many runs it may list before those that have ended are removed.
  */
+import { asOwner, callerSql } from '../system/commit-order-sql.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
 import { candidateBlocksSql } from './dead-rows-sql.ts'
 import { isInScopeSql } from './lanes-sql.ts'
-import { isRostersHashSql } from './run-wake-hashes.ts'
-import { latestVersionSql } from './tables-sql.ts'
 
 /** Each change rewrites the whole roster. A work that needs a larger one goes without. */
 export const rosterEntriesMax = 512
 export const rosterBytesMax = 65_536
 /** Several lanes may share an entry. */
 export const listedLanesMax: number = 8 * rosterEntriesMax
-/** The wake hash has the time at which the rosters began, in this unit. */
-const tickMs = 16_000
-/** Rosters must end before `answersKeptMs`, after which their rows are tidied away. */
-const lifeMs = 7 * tickMs
+/** Rosters must end before `recordsKeptMs`, after which their rows are tidied away. */
+const lifeMs = 112_000
 /** Without rosters, a claim looks for dead rows at one in so many versions. It is a prime, since a job takes several. */
 const versionsPerReview = 31
 /** A work gets a lane roster if the searches for its offers and first awake lanes pass more than this many dead entries. */
@@ -44,13 +41,13 @@ const endedRunsMax = 8
 
 /** No text has this byte. */
 const separatorSql = "decode('ff', 'hex')"
-const rostersIdSql = `${separatorSql} || int4send(effects.marks[1])`
-const beginMsSql = `effects.marks[1] / -4 * ${tickMs}::float8`
+const beginMsSql = "pg_sequence_last_value('@.rosters_began'::regclass)"
+const rostersIdSql = `${separatorSql} || int8send(${beginMsSql})`
 const returnedSql = (index: string): string => `pg_stat_get_xact_tuples_returned(to_regclass('${index}'))`
 const reviewedEntriesSql = `(${returnedSql('@.lanes_work_mark_queue_idx')} + ${returnedSql('@.idle_offers_pkey')})`
 
-export const hasRostersSql: string = isRostersHashSql('effects.marks[1]')
-export const mayNeedRosterSql: string = `${hasRostersSql} or effects.version % ${versionsPerReview} = 0`
+export const hasRostersSql: string = `(${beginMsSql} > 0)`
+export const isReviewDueSql = (version: string): string => `${version} % ${versionsPerReview} = 0`
 
 const entryOfSql = (queue: string): string => `${queue} || ${separatorSql} || route`
 /** The entries of `roster`, which is the lane roster of `scope`. */
@@ -74,14 +71,17 @@ export const readRoster: string = `
   where ${isInScopeSql('scope', 'entry')};`
 
 /** The caller has the lines' lock, and has written the `changes`. */
-export const enrolChanges = (changes: string): string => `
+export const enrolChanges: string = `
   if ${hasRostersSql} then
-    perform @.enrol_puts(effects, ${changes}.started || ${changes}.changed);
+    perform @.enrol_puts(effects, changes.started || changes.changed);
   end if;`
 
 const sharedRoutines = `
+create sequence if not exists @.rosters_began minvalue 0;
+grant select on @.rosters_began to public;
+
 -- The result has no version if the work has no such roster.
-create function @.roster_of(effects @.run_effects, kind bytea, of_module bytea) returns @.tallies language plpgsql as $$
+create function @.roster_of(kind bytea, of_module bytea) returns @.tallies language plpgsql as $$
 declare
   roster @.tallies;
 begin
@@ -111,25 +111,16 @@ begin
   return roster;
 end $$;
 
--- This and "end_rosters" also change the latest commit, since a claim that takes nothing records none of its own.
-create function @.begin_rosters(effects @.run_effects) returns @.run_effects language plpgsql as $$
+-- Begins the rosters unless there are some, or ends them. A rollback does not undo that, and need not: a roster that is
+-- missing is begun again.
+create function @.keep_rosters(is_wanted bool) returns void ${asOwner} as $$
 begin
-  if ${hasRostersSql} then
-    return effects;
+  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
+    raise insufficient_privilege;
   end if;
-  effects.marks := (-4 * floor(${clockMsSql} / ${tickMs})::int - 1) || effects.marks;
-  update @.run_commits set marks = effects.marks[1] || marks where version = ${latestVersionSql};
-  delete from @.tallies where queue = ${rostersIdSql};
-  return effects;
-end $$;
-
-create function @.end_rosters(effects @.run_effects) returns @.run_effects language plpgsql as $$
-begin
-  if ${hasRostersSql} then
-    effects.marks := nullif(effects.marks[2 :], '{}');
-    update @.run_commits set marks = marks[2 :] where version = ${latestVersionSql};
+  if is_wanted <> (${hasRostersSql} is true) then
+    perform setval('@.rosters_began', case when is_wanted then (${clockMsSql})::bigint else 0 end);
   end if;
-  return effects;
 end $$;
 
 create function @.enrol_puts(effects @.run_effects, puts @.live_runs[]) returns void language plpgsql as $$
@@ -163,17 +154,17 @@ end $$;
 
 -- Finds or begins the roster that serves the offer, if any. It ends the rosters if their time is up, or the clock was
 -- set back, since their times may then be too late.
-create function @.lane_roster(inout effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
+create function @.lane_roster(effects @.run_effects, offer @.offer, clock_ms float8, out roster @.tallies)
 language plpgsql as $$
 begin
-  roster := @.roster_of(effects, 'lanes', (offer.scope).module);
+  roster := @.roster_of('lanes', (offer.scope).module);
   if clock_ms < roster.forget_ms + roster.interrupted or clock_ms >= roster.forget_ms + ${lifeMs} then
-    effects := @.end_rosters(effects);
+    perform @.keep_rosters(false);
     roster := null;
   end if;
   if roster.version is null and @.has_dead_rows(offer.work_mark) then
-    effects := @.begin_rosters(effects);
-    roster := @.roster_of(effects, 'lanes', (offer.scope).module);
+    perform @.keep_rosters(true);
+    roster := @.roster_of('lanes', (offer.scope).module);
     select coalesce(array_agg(${entryOfSql('queue')}), '{}'), array_agg(${waitMsSql('wake_ms')})
     into roster.turns, roster.start_counts
     from (
@@ -198,7 +189,7 @@ end $$;
 -- Makes the next claim look at these entries. Every write that may let a run begin earlier must lead here.
 create function @.enrol_lanes(effects @.run_effects, of_module bytea, names bytea[]) returns void language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'lanes', of_module);
+  roster @.tallies := @.roster_of('lanes', of_module);
 begin
   if roster.turns is null
     or names <@ array(select name from unnest(roster.turns, roster.start_counts) entry(name, wait_ms) where wait_ms is null)
@@ -224,7 +215,7 @@ end $$;
 create function @.defer_lanes(effects @.run_effects, scope @.scope, of_queue bytea, until_ms float8, clock_ms float8)
 returns void language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'lanes', scope.module);
+  roster @.tallies := @.roster_of('lanes', scope.module);
 begin
   if roster.turns is null then
     return;
@@ -249,9 +240,9 @@ const listedRunsSql = `unnest(roster.turns) listed,
 
 const ofRuns = `
 -- Finds the rows of a work's running runs. As in "has_dead_rows", only a second search shows an old snapshot.
-create function @.running_rows(inout effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
+create function @.running_rows(effects @.run_effects, of_module bytea, out row_ids tid[]) language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'runs', of_module);
+  roster @.tallies := @.roster_of('runs', of_module);
   blocks bigint;
   running_count int;
 begin
@@ -270,8 +261,8 @@ begin
       return;
     end if;
   end loop;
-  effects := @.begin_rosters(effects);
-  roster := @.roster_of(effects, 'runs', of_module);
+  perform @.keep_rosters(true);
+  roster := @.roster_of('runs', of_module);
   roster.turns := array(select key from @.live_runs where ctid = any(row_ids));
   perform @.save_roster(effects, roster);
 end $$;
@@ -279,7 +270,7 @@ end $$;
 -- Every write that makes a run running must lead here.
 create function @.enrol_runs(effects @.run_effects, of_module bytea, keys bytea[]) returns void language plpgsql as $$
 declare
-  roster @.tallies := @.roster_of(effects, 'runs', of_module);
+  roster @.tallies := @.roster_of('runs', of_module);
 begin
   if roster.turns is null or keys <@ roster.turns then
     return;

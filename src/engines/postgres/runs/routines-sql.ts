@@ -10,6 +10,7 @@ import { readRoutines } from './read-sql.ts'
 import { requestRoutines } from './request-sql.ts'
 import { rosterRoutines } from './rosters-sql.ts'
 import { searchRoutine } from './search-sql.ts'
+import { unorderedClaimRoutines } from './unordered-claim-sql.ts'
 import { versionRoutines } from './versions-sql.ts'
 import { waitRoutines } from './waits-sql.ts'
 import { writeRoutines } from './write-sql.ts'
@@ -25,6 +26,7 @@ export const runRoutines: string = [
   queueRoutines,
   choiceRoutines,
   claimRoutines,
+  unorderedClaimRoutines,
   waitRoutines,
   requestRoutines,
   readRoutines,

@@ -187,7 +187,7 @@ function packNulls(packer: Packer, count: number): void {
   for (let index = 0; index < count; index++) packer.null()
 }
 
-function packAge(packer: Packer, { key, put: { facts } }: PlacedPut): void {
+export function packAge(packer: Packer, { key, put: { facts } }: PlacedPut): void {
   const shortKey = indexedName(key)
   packer.rawOrdered(facts.dueMs ?? 0)
   packer.rawByte(0)
@@ -197,7 +197,7 @@ function packAge(packer: Packer, { key, put: { facts } }: PlacedPut): void {
 }
 
 /** A lane's id begins with the `laneBytes`. The server changes the first if the queue has `keepSlot`. */
-function packLane(packer: Packer, facts: RunFacts): void {
+export function packLane(packer: Packer, facts: RunFacts): void {
   const { module, route, isExempt = false } = facts
   packer.rawByte(facts.isInterrupted ? 0 : 1)
   packer.rawByte(isExempt ? 0 : facts.priority)

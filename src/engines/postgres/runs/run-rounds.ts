@@ -1,16 +1,19 @@
 /** What the rounds of a request do to runs, as its parameter `run_rounds`. `tables-sql.ts` has the types. */
 import type { Transaction } from '../../../platform/engine.ts'
-import type { PartWrite, RunPut, RunWrite } from '../../../platform/run-store.ts'
+import type { PartWrite, RunFacts, RunPut, RunWrite } from '../../../platform/run-store.ts'
 import { packBytes, packedArray, type Packer, packInt } from '../connection/packer.ts'
 import { type Claim, type Command, offerFieldCount, packOffer } from './request-commands.ts'
-import { deadlineHash, endOffset, wakeHashOf, partHashOf, removalOffset, workHashOf } from './run-wake-hashes.ts'
+import { endOffset, wakeHashOf, partHashOf, removalOffset, workHashOf } from './run-wake-hashes.ts'
 import { indexedName } from './run-parameters.ts'
 import { isInLine } from '../../../platform/claims/lines.ts'
-import { packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
+import { packAge, packLane, packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
+import { shapes } from './write-sql.ts'
 
-const fieldCounts = { round: 5, changes: 11, write: 9, partVersion: 2, input: 3, part: 5 }
+const fieldCounts = { round: 17, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
+const changeFieldCount = 13
+const shapeEntries = Object.entries(shapes)
 /** The server has one table of locks for all its users, with 64 for each connection by default. */
-const lockedRunsMax = 48
+export const lockedRunsMax = 48
 
 /** A claim or a command is executed after the writes of its round, if the conditions of its transaction hold. */
 export interface Commanding extends Transaction {
@@ -63,6 +66,13 @@ interface PlacedPart {
   readonly part: PartWrite
 }
 
+/** The runs of a round that enter one lane. */
+interface Entry {
+  count: number
+  /** No other has a lesser age, apart from its key. */
+  oldest: PlacedPut
+}
+
 /** The writes of a round, by the statement that executes them. A list without items is unset. */
 class Changes {
   readonly writes: NumberedWrite[] = []
@@ -75,6 +85,8 @@ class Changes {
   parts: PlacedPart[] | undefined
   deletedParts: PlacedPart[] | undefined
   entersLines = false
+  hasGroups = false
+  entries: Entry[] | undefined
 
   add(transaction: number, write: RunWrite): void {
     const { key, put, parts = [] } = write
@@ -102,15 +114,41 @@ class Changes {
     if (!isLive || (input !== undefined && ifVersion !== 0)) this.#addHash(wakeHash + endOffset)
     if (isInLine(facts)) {
       this.entersLines = true
+      this.#addEntry(placed)
       const workHash = workHashOf(facts.module)
       if (this.wakeHashes?.includes(workHash) !== true) this.#addHash(workHash)
     }
-    if (facts.deadlineMs !== undefined) this.#addHash(deadlineHash)
+  }
+
+  #addEntry(placed: PlacedPut): void {
+    const { facts } = placed.put
+    this.hasGroups ||= facts.group !== '' && facts.isExempt !== true
+    if (this.hasGroups) return
+    const entry = this.entries?.find(({ oldest }) => isSameLane(oldest.put.facts, facts))
+    if (entry === undefined) {
+      this.entries = appended(this.entries, { count: 1, oldest: placed })
+      return
+    }
+    const { dueMs = 0, order } = entry.oldest.put.facts
+    entry.count++
+    if (((facts.dueMs ?? 0) - dueMs || facts.order - order) < 0) entry.oldest = placed
   }
 
   #addHash(wakeHash: number): void {
     this.wakeHashes = appended(this.wakeHashes, wakeHash)
   }
+}
+
+function isSameLane(left: RunFacts, right: RunFacts): boolean {
+  return (
+    left.queue === right.queue &&
+    left.module === right.module &&
+    left.route === right.route &&
+    left.priority === right.priority &&
+    left.state === right.state &&
+    left.isInterrupted === right.isInterrupted &&
+    left.isExempt === right.isExempt
+  )
 }
 
 function appended<Item>(items: Item[] | undefined, item: Item): Item[] {
@@ -132,14 +170,28 @@ function packRound(packer: Packer, round: Round): void {
     }
   }
   const { claim, command } = round[number - 1] as Commanding
-  packer.record(fieldCounts.changes, changes, packChanges)
+  if (changes === undefined) for (let field = 0; field < changeFieldCount; field++) packer.null()
+  else packChanges(packer, changes)
   packer.record(offerFieldCount, claim, packOffer)
   packer.bytes(command && JSON.stringify(command))
   packer.int((claim ?? command) && number)
   packer.array(guarded, packInt)
 }
 
+function shapeOf({ inputs, parts, deletedParts, ended, started, changed }: Changes): string | undefined {
+  const lists = { inputs, parts, deleted_parts: deletedParts, ended, started, changed }
+  let listCount = 0
+  for (const list of Object.values(lists)) if (list !== undefined) listCount++
+  for (const [name, allowed] of shapeEntries) {
+    let allowedCount = 0
+    for (const list of allowed) if (lists[list] !== undefined) allowedCount++
+    if (allowedCount === listCount) return name
+  }
+  return undefined
+}
+
 function packChanges(packer: Packer, changes: Changes): void {
+  packer.bytes(shapeOf(changes))
   packer.array(changes.writes, packWrite, fieldCounts.write)
   packer.array(changes.queues, packBytes)
   packer.array(changes.wakeHashes, packInt)
@@ -152,6 +204,21 @@ function packChanges(packer: Packer, changes: Changes): void {
   packer.array(changes.parts, packPart, fieldCounts.part)
   packer.array(changes.deletedParts, packPart, fieldCounts.part)
   packer.flag(changes.entersLines)
+  // A run that starts as running enters no lane, but a roster must not miss it.
+  const entries = changes.entries ?? (changes.started && [])
+  packer.array(changes.hasGroups ? undefined : entries, packEntry, fieldCounts.entry)
+}
+
+function packEntry(packer: Packer, { count, oldest }: Entry): void {
+  const { facts } = oldest.put
+  packer.int(workHashOf(facts.module))
+  packer.bytes(facts.module)
+  packer.bytes(facts.isExempt ? '' : facts.queue)
+  packer.bytes(facts.route)
+  packer.int(count)
+  packer.composed(facts, packLane)
+  packer.composed(oldest, packAge)
+  packer.float(facts.dueMs)
 }
 
 /** The server prepares a lane once for consecutive runs. */

@@ -1,5 +1,5 @@
 /**
- * A *wake hash* is a hash of something that a process may wait for. Each commit of runs records its wake hashes, and a collision only
+ * A *wake hash* is a hash of something that a process may wait for. A recorded commit has its wake hashes, and a collision only
  * wakes a process early. Wake hashes are stored, so they must not change. Their columns are named `mark` and `marks`.
  */
 
@@ -9,19 +9,8 @@ export const channelPrefix = 'cardumen_'
 /** These offsets are added to the wake hash of a run, which itself says that the run has a new version. */
 export const endOffset = 1
 export const removalOffset = 2
-/** Some run was given a deadline. */
-export const deadlineHash = 3
 /** Some queue has recorded an ending. */
 export const endingHash = 7
-
-/** No other wake hash is negative and has both of its lowest bits set. `rosters-sql.ts` explains it. */
-export function isRostersHash(wakeHash: number): boolean {
-  return wakeHash % 4 === -1
-}
-
-export function isRostersHashSql(wakeHash: string): string {
-  return `(${wakeHash} % 4 = -1)`
-}
 
 const firstHash = 0x81_1c_9d_c5 | 0
 

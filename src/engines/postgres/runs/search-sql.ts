@@ -34,14 +34,14 @@ const hasComeDue = `${isWaiting} and ${isDue}`
  * tried, so it would compile the statement, which takes far longer than to execute it.
  */
 export const searchRoutine: string = `
-create function @.search(system_id text, seen bigint, seen_version bigint, query text, texts bytea[])
+create function @.search(system_id text, seen bigint, seen_runs bigint[], query text, texts bytea[])
 returns bytea language plpgsql stable ${ownPath}
 set jit = off set enable_seqscan = off set max_parallel_workers_per_gather = 0 set work_mem = '32MB' as $$
 declare
   packed bytea;
 begin
   execute format('select string_agg(packed, null) from (%s) found', query) into packed using texts;
-  return record_send(row(@.shown_version(system_id, seen, seen_version), packed));
+  return record_send(row(@.shown_version(system_id, seen, seen_runs), packed));
 end $$;
 `
 

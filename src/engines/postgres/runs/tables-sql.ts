@@ -36,7 +36,10 @@ export const runTableNames: readonly string[] = [
   '@.run_waits',
 ]
 
-export const latestVersionSql = '(select version from @.run_commits order by version desc limit 1)'
+/** `versions-sql.ts` explains these. */
+export const latestRecordSql = '(select version from @.run_commits order by version desc limit 1)'
+export const nextVersionSql = "nextval('@.run_versions')"
+export const lastDrawnSql = "pg_sequence_last_value('@.run_versions'::regclass)"
 /** The time of a tally's latest start. */
 export const latestStartSql = 'starts_ms[cardinality(starts_ms)]'
 
@@ -224,22 +227,19 @@ create index on @.tallies ((${latestStartSql})) where starts_ms is not null;
 `
 
 const commits = `
--- A row for each request that has changed the store, under its last version. The answer serves a repeated request. A
--- client that has seen the version "calm_since" needs no check of its history ("request-sql.ts"). Null stands for the
--- row's own.
+-- The log of recorded commits. A client that has seen the version "calm_since" needs no check of its history
+-- ("versions-sql.ts"). Null stands for the row's own.
 create table @.run_commits (
   version bigint primary key,
   at timestamptz not null default clock_timestamp(),
-  writer bigint,
-  seq bigint,
   calm_since bigint,
   is_async bool not null default false,
-  marks int[],
-  answer bytea
+  marks int[]
 ) with (${vacuumed});
 insert into @.run_commits (version) values (1);
 -- The versions strictly between these were skipped. A client that has seen one has seen history that is lost.
-create table @.version_gaps (after bigint not null, before bigint primary key);
+-- "after_record" is the last row of the log that has survived.
+create table @.version_gaps (after bigint not null, before bigint primary key, after_record bigint);
 -- A version that the synchronous standby is known to have.
 create sequence @.settled_version minvalue 0;
 grant select on @.settled_version to public;
@@ -286,21 +286,6 @@ create type @.run_write as (
   removes bool,
   if_never_staged bool
 );
--- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is
--- written.
-create type @.run_changes as (
-  writes @.run_write[],
-  queues bytea[],
-  marks int[],
-  started @.live_runs[],
-  changed @.live_runs[],
-  ended @.live_runs[],
-  ended_keys bytea[],
-  inputs @.run_inputs[],
-  parts @.run_parts[],
-  deleted_parts @.run_parts[],
-  enters_lines bool
-);
 -- "now" is the time in the form of a turn. "others" is JSON, since few claims read it.
 create type @.offer as (
   listener bigint,
@@ -318,9 +303,6 @@ create type @.offer as (
   present_key bytea,
   sent_ms float8
 );
--- A round may end with an offer or another command. "commander" is the transaction whose conditions that needs. The
--- "guarded" transactions have conditions on keys.
-create type @.run_round as (changes @.run_changes, offer @.offer, command text, commander int, guarded int[]);
 
 -- What a request has done so far. "woken" has a lane for each worker to wake, and "claimed" the runs that its claims
 -- return.
@@ -375,4 +357,47 @@ create type @.visit as (
 );
 `
 
-export const runTables: string = runs + queues + commits + types
+/** A system of format 2 lacks these. It keeps the types that its own routines name. */
+export const requestTypes = `
+-- The runs without a group that a round puts into one lane: their number, and the least of their ages and due times.
+create type @.lane_entry as (
+  work_mark int,
+  module bytea,
+  queue bytea,
+  route bytea,
+  count int,
+  lane bytea,
+  age bytea,
+  due_ms float8
+);
+-- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is
+-- written. "entries" is set if the round shares the lines' lock, and "shape" names its statement ("write-sql.ts").
+-- A round may end with an offer or another command. "commander" is the transaction whose conditions that needs. The
+-- "guarded" transactions have conditions on keys.
+create type @.request_round as (
+  shape text,
+  writes @.run_write[],
+  queues bytea[],
+  marks int[],
+  started @.live_runs[],
+  changed @.live_runs[],
+  ended @.live_runs[],
+  ended_keys bytea[],
+  inputs @.run_inputs[],
+  parts @.run_parts[],
+  deleted_parts @.run_parts[],
+  enters_lines bool,
+  entries @.lane_entry[],
+  offer @.offer,
+  command text,
+  commander int,
+  guarded int[]
+);
+create type @.due_lane as (queue bytea, id bytea, rank int, floor bytea, is_waiting bool, count int);
+-- An offer that has become idle, with the time at which its worker claims again anyway.
+create type @.idled_offer as (id bigint, work_mark int, retry_ms float8);
+-- "turn" is the offer that was woken last, and "own_offers" are those of the writer itself.
+create type @.wakes as (turn bigint, own_offers bigint[], has_notified bool);
+`
+
+export const runTables: string = runs + queues + commits + types + requestTypes

@@ -1,26 +1,35 @@
 /**
- * How the writes of runs are ordered, and what a client may learn of them.
+ * Versions, and what a client may learn of commits that have no common order.
  *
- * A request of runs alone shares the *runs' lock*, and locks each run that it writes. It holds the *lines' lock* while
- * it changes what claims see, and until it commits. So commits are in the order of their versions, and limits are
- * counted exactly. Any other request with runs is *alone*: it has the runs' lock to itself, and needs neither of the
- * other two.
+ * A write draws its version from a sequence while it has its run to itself. So the versions of one run grow, and those of
+ * different runs say nothing about the order of their commits.
  *
- * A request that meets another or notifies a process commits asynchronously, and waits for the disk without its locks.
- * A client that reads such a commit, or one that the standby may lack, makes a commit of its own first.
+ * A commit that others must learn of is *recorded* in the log `run_commits`: one that is ordered
+ * (`request-locks-sql.ts`), one that some process waits for, and one that is asynchronous. It holds the *log's lock* from
+ * drawing its row's version until its commit, so the log is in order. A plain job records nothing.
  *
- * The order of locks is: the runs' lock, the commit lock, keys (`commit-order-sql.ts`), runs, lines, waits. A request
- * of runs shares the commit lock and the keys that it requires, and needs no revision. So the commit lock alone excludes all writers
- * of runs.
+ * An asynchronous commit waits for the disk without its locks, and is visible meanwhile. A client that may have read one,
+ * or one that the standby may lack, makes a commit of its own first.
+ *
+ * A failover can lose commits that a client has seen, and that client must stop. So each request that has written ends by
+ * taking a *ticket*: a further version, which it also stores in the sequence `last_ticket`. Unlike `nextval`, that goes to
+ * the write-ahead log each time. A commit was lost if its ticket was, or if its transaction counts as aborted. Each
+ * request carries `seen_runs`:
+ *
+ * 1. the latest row of the log that the client has seen;
+ * 2. the greatest version or ticket that it has seen;
+ * 3. the transaction of its last write.
+ *
+ * The store is *calm* since the last event after which a client's history may be lost, or its request overtaken: a gap
+ * in the versions, or a request with an `attempt`. A client that has seen a row since then has passed those checks already.
  */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { asOwner, callerSql, runsLock, tidyLock, commitLock } from '../system/commit-order-sql.ts'
 import { byIndex, clockMsSql, hasStandbySql, ownPath, skippedSql } from '../system/settings-sql.ts'
-import { isRostersHashSql } from './run-wake-hashes.ts'
-import { latestVersionSql, runTableNames } from './tables-sql.ts'
+import { lastDrawnSql, latestRecordSql, nextVersionSql, runTableNames } from './tables-sql.ts'
 
-/** A request can find its lost answer for this long, and among this many versions whatever the server's clock says. */
-export const answersKeptMs = 120_000
+/** The log keeps a row for this long, and for this many versions whatever the server's clock says. */
+export const recordsKeptMs = 120_000
 const versionsKeptMin = 1_000
 /** A listener renews its rows in `run_waits` at this interval. */
 export const waitsRenewedMs = 120_000
@@ -38,36 +47,67 @@ const headBlocksPerTurn = 128
 /** A copy of the tables alone has an unused sequence. That may be the only sign of the copy. */
 export const areIdsUnsetSql = `pg_sequence_last_value('@.run_ids'::regclass) is null`
 
-/** What a request takes over from the wake hashes of the `latest` commit. */
-export const keptMarksSql: string = `case when ${isRostersHashSql('latest.marks[1]')} then latest.marks[: 1] end`
+const lastTicketSql = "pg_sequence_last_value('@.last_ticket'::regclass)"
+const refuseReader = `
+  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
+    raise insufficient_privilege;
+  end if;`
 
 export const versionVariables = `
   last_version bigint;
-  kept_marks int[];
   calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;`
+export const latestColumns = `latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
+  latest.is_async and latest.version > seen_runs[1] as is_async`
+
 /**
- * Sets `last_version`, `kept_marks` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if
- * `seen_version` was lost.
+ * The values of `last_version`, `calm_version` and `is_unflushed`, whether the client is calm, and whether one of
+ * `required_keys` is absent. A request reads them with its first statement.
+ */
+export const standingSql: string = `
+  select ${latestColumns},
+    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+      and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+    required_keys is not null
+      and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+  from @.run_commits latest
+  order by latest.version desc
+  limit 1`
+
+/** The server refuses to tell the status of a transaction that has not begun. */
+const isAbortedSql = `case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+  then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end`
+
+/**
+ * Sets `last_version` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if the client has seen
+ * a commit that was lost. After a restart, the gap does not exist until the first write.
  */
 export const findVersion: string = `
-  select latest.version, ${keptMarksSql}, coalesce(latest.calm_since, latest.version),
-    latest.is_async and latest.version > seen_version,
-    latest.version < seen_version
-      or exists (select from @.version_gaps where before > seen_version and after < seen_version)
-  into last_version, kept_marks, calm_version, is_unflushed, is_version_lost
+  select ${latestColumns},
+    latest.version < seen_runs[1]
+      or exists (
+        select from @.version_gaps
+        where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or ${isAbortedSql})
+      )
+      or (seen_runs[2] > greatest(latest.version, ${lastTicketSql}) or ${isAbortedSql}) and @.has_restarted()
+  into last_version, calm_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
   if is_version_lost then
-    raise 'version % of the runs was lost in a failover or a restore', seen_version using errcode = 'CD001';
+    raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
   end if;`
 
 export const versionRoutines: string = `
--- Returns the latest version to a reader, whose transaction then ends only when that is durable. It refuses like
+create function @.has_restarted() returns bool language plpgsql stable as $$
+begin
+  return (select incarnation <> @.incarnation() from @.system limit 1);
+end $$;
+
+-- Returns the latest row of the log to a reader, whose transaction then ends only when that is durable. It refuses like
 -- "head".
-create function @.shown_version(system_id text, seen bigint, seen_version bigint)
+create function @.shown_version(system_id text, seen bigint, seen_runs bigint[])
 returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 declare
   ${versionVariables}
@@ -75,7 +115,7 @@ declare
 begin
   ${findVersion}
   if (is_unflushed or ${hasStandbySql})
-    and last_version > greatest(seen_version, pg_sequence_last_value('@.settled_version'), 1)
+    and last_version > greatest(seen_runs[1], pg_sequence_last_value('@.settled_version'), 1)
   then
     perform @.flush();
   end if;
@@ -83,18 +123,16 @@ begin
 end $$;
 
 -- Records that the standby has this version, unless a failover has lost it.
-create function @.confirm_version(system_id text, seen bigint, seen_version bigint) returns bytea ${asOwner} as $$
+create function @.confirm_version(system_id text, seen bigint, seen_runs bigint[]) returns bytea ${asOwner} as $$
 declare
   ${versionVariables}
 begin
-  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
-    raise insufficient_privilege;
-  end if;
+  ${refuseReader}
   perform @.head(system_id, seen);
   ${findVersion}
-  perform setval('@.settled_version', greatest(seen_version, pg_sequence_last_value('@.settled_version')));
+  perform setval('@.settled_version', greatest(seen_runs[1], pg_sequence_last_value('@.settled_version')));
   perform set_config('synchronous_commit', 'off', true);
-  return record_send(row(seen_version));
+  return record_send(row(seen_runs[1]));
 end $$;
 
 -- Concurrent starts may share a version, so their ids come from here. The grant serves roles that have rights only on
@@ -105,9 +143,7 @@ grant select, usage on @.run_ids to public;
 -- Skips the ids in use. A copy of the tables alone, as by logical replication, leaves the sequence behind them.
 create function @.skip_run_ids() returns void ${asOwner} as $$
 begin
-  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
-    raise insufficient_privilege;
-  end if;
+  ${refuseReader}
   -- A tombstone has its id negated ("expiry-sql.ts").
   perform setval('@.run_ids', id)
   from (select greatest(max(run), -min(run), ${runIdMin}) as id from @.run_inputs) used
@@ -116,27 +152,42 @@ end $$;
 
 select @.skip_run_ids() where ${areIdsUnsetSql};
 
+create sequence if not exists @.run_versions;
+create sequence if not exists @.last_ticket;
+grant select, usage on @.run_versions to public;
+grant select on @.last_ticket to public;
+select pg_catalog.setval('@.run_versions', ${latestRecordSql}) where ${lastDrawnSql} is null;
+
+-- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. Of two
+-- callers at once, the one that sets the sequence last sees the other's ticket.
+create function @.take_ticket() returns bigint ${asOwner} as $$
+declare
+  ticket bigint := ${nextVersionSql};
+begin
+  while setval('@.last_ticket', ${lastDrawnSql}) < ${lastDrawnSql} loop
+  end loop;
+  return ticket;
+end $$;
+
+-- Makes all later versions greater than this number, and than all earlier ones. Returns the new row of the log.
+create function @.raise_versions(above bigint) returns bigint ${asOwner} as $$
+begin
+  ${refuseReader}
+  perform pg_advisory_xact_lock(${commitLock}), setval('@.rosters_began', 0);
+  above := setval('@.run_versions', greatest(above, ${latestRecordSql} + 1, ${lastDrawnSql} + 1));
+  insert into @.run_commits (version) values (above);
+  return above;
+end $$;
+
 -- Skips the versions that a lost primary may have given out. The caller has the turn.
 create function @.skip_versions() returns void language sql ${ownPath} as $$
   select @.skip_run_ids();
-  with gap as (
-    insert into @.version_gaps
-    select version, version + ${skippedSql('at')}
-    from @.run_commits
-    where version = ${latestVersionSql}
-    returning before
-  )
-  insert into @.run_commits (version)
-  select before
-  from gap;
+  insert into @.version_gaps
+  select greatest(version, ${lastTicketSql}), @.raise_versions(greatest(version, ${lastDrawnSql}) + ${skippedSql('at')}),
+    version
+  from @.run_commits
+  where version = ${latestRecordSql};
 $$;
-
--- Makes all later versions greater than this number.
-create function @.raise_versions(above bigint) returns void language plpgsql as $$
-begin
-  perform pg_advisory_xact_lock(${commitLock});
-  insert into @.run_commits (version) select above where above > ${latestVersionSql};
-end $$;
 
 -- Empties the store. A client that has seen any earlier version finds its history lost.
 create function @.clear_runs() returns void language plpgsql as $$
@@ -144,13 +195,12 @@ declare
   next_version bigint;
 begin
   perform pg_advisory_xact_lock(${commitLock});
-  if (select incarnation from @.system) <> @.incarnation() then
+  if @.has_restarted() then
     perform @.skip_versions();
   end if;
-  next_version := ${latestVersionSql} + 1;
+  next_version := ${latestRecordSql} + 1;
   truncate ${runTableNames.join(', ')};
-  insert into @.run_commits (version) values (next_version);
-  insert into @.version_gaps values (0, next_version);
+  insert into @.version_gaps values (0, @.raise_versions(next_version));
 end $$;
 
 -- Removes some of the tallies that nothing needs any more, and returns whether more may be left.
@@ -160,7 +210,7 @@ declare
   forgotten int := 0;
 begin
   for tally in
-    select * from @.tallies where forget_ms < clock_ms - ${answersKeptMs} order by forget_ms limit ${tidiedRowsMax}
+    select * from @.tallies where forget_ms < clock_ms - ${recordsKeptMs} order by forget_ms limit ${tidiedRowsMax}
   loop
     delete from @.tallies where queue = tally.queue and group_id = tally.group_id and version = tally.version;
     forgotten := forgotten + 1;
@@ -168,7 +218,7 @@ begin
   return forgotten = ${tidiedRowsMax};
 end $$;
 
--- Removes some old answers, endings, groups and waits. The large deletions do not hold the runs' lock. "ahead_ms" moves
+-- Removes some old rows of the log, endings, groups and waits. The large deletions do not hold the runs' lock. "ahead_ms" moves
 -- the clock forward. The caller repeats it with the next "turn" while "has_more" is set, since a "statement_timeout"
 -- covers all transactions of one call.
 create procedure @.tidy_runs(ahead_ms float8, turn int default 0, inout has_more bool default null)
@@ -192,20 +242,16 @@ begin
   delete from @.run_commits
   where version < least(
     last_version + 1,
-    ${latestVersionSql} - ${versionsKeptMin},
+    ${latestRecordSql} - ${versionsKeptMin},
     (
       select version
       from @.run_commits
-      where version <= last_version and abs(extract(epoch from clock - at)) * 1000 < ${answersKeptMs}
+      where version <= last_version and abs(extract(epoch from clock - at)) * 1000 < ${recordsKeptMs}
       order by version
       limit 1
     )
   );
   get diagnostics commit_count = row_count;
-  -- An answer may name keys, which a quiet system must not keep.
-  update @.run_commits
-  set answer = null
-  where version <= last_version and answer is not null and at < clock - interval '${2 * answersKeptMs} ms';
   delete from @.run_waits
   where ctid = any(array(
     select ctid from @.run_waits where at < clock - interval '${3 * waitsRenewedMs} ms' for update skip locked
@@ -231,7 +277,7 @@ begin
     where ctid >= format('(%s,0)', first_block)::tid
       and ctid < format('(%s,0)', first_block + ${headBlocksPerTurn})::tid
       and age is null
-      and due_ms < clock_ms - ${answersKeptMs}
+      and due_ms < clock_ms - ${recordsKeptMs}
     for update skip locked
   ));
   get diagnostics head_count = row_count;

@@ -1,21 +1,24 @@
 /**
- * The writes of runs: starts, steps, ends and removals. A request calls `change_runs` for each round, with its locks
- * and its settings for plans. That checks the conditions, writes each table in one statement, and puts runs into their
- * lines.
+ * The writes of runs: starts, steps, ends and removals.
+ *
+ * A round is a check of its conditions, and a statement for each table that it writes. An unordered request joins those
+ * that it needs into one statement, which writes nothing unless every write concerns only its own rows. Otherwise
+ * `change_runs` executes them one by one, sorts out refused writes, and keeps the counts of limits.
  */
 import { clockMsSql } from '../system/settings-sql.ts'
 import { countsSql } from './budgets-sql.ts'
-import { isLaneSql } from './dead-rows-sql.ts'
-import { findSettings } from './lanes-sql.ts'
+import { fromLaneSql, isLaneSql } from './dead-rows-sql.ts'
+import { findSettings, mustOpenLaneSql } from './lanes-sql.ts'
 import { endingHash } from './run-wake-hashes.ts'
 import { enrolChanges, hasRostersSql } from './rosters-sql.ts'
-import { putColumns } from './tables-sql.ts'
-import { areIdsUnsetSql } from './versions-sql.ts'
+import { nextVersionSql, putColumns } from './tables-sql.ts'
+import { areIdsUnsetSql, standingSql } from './versions-sql.ts'
+import { isAwaitedSql } from './waits-sql.ts'
 
 const putNames = Object.keys(putColumns)
 const valueOf = (name: string): string => (name === 'version' ? 'new_version' : `put.${name}`)
-const rowsOf = (puts: string): string =>
-  `select ids[put.id], put.mark, put.key, put.long_key, ${putNames.map(valueOf).join(', ')} from unnest(${puts}) put`
+const rowsOf = (source: string): string =>
+  `select ids[put.id], put.mark, put.key, put.long_key, ${putNames.map(valueOf).join(', ')} from ${source} put`
 const isLive = (run: string): string => `${run}.state = any('{ready,running,waiting}')`
 const standingOf = (run: string): string =>
   `(${run}.state, ${run}.queue, ${run}.group_id, ${run}.keeps_slot, ${run}.is_exempt)`
@@ -26,20 +29,34 @@ const storedIn = (table: string): string =>
 const hasChangedSql = (part: string, runId: string): string =>
   `${part}.version <> coalesce((select version from @.run_parts where run = ${runId} and name = ${part}.name), 0)`
 
+/** Null unless one of the queues has limits, or a reader of its endings. */
+export const hasSettingsSql = (queues: string): string =>
+  `(select true from @.queues where id = any(${queues}) and (is_limited or followed_until_ms is not null) limit 1)`
+
+/** A check that leaves out a search is cheaper to prepare, and passes no write that would have needed it. */
+interface Searches {
+  /** Without it, a write passes only if its run is live. */
+  readonly ofEnded: boolean
+  /** Without it, a write passes only if it expects no part. */
+  readonly ofParts: boolean
+}
+
+const partsHaveChangedSql = `given.if_parts is not null and ${hasChangedSql('given.if_parts[1]', 'stored.id')}
+      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)`
+
 /**
  * The id of each write's run. It is 0 if a condition fails. It is negated if the write is *accounted*: it may change
  * more than its own rows, or must first remove some.
  */
-const checkedIdsSql = `array(
-  select coalesce(stored.id, nextval('@.run_ids')) * case
+const checkedIdsSql = (hasSettings: string, { ofEnded, ofParts }: Searches): string => `array(
+  select coalesce(stored.id, ${ofEnded ? "nextval('@.run_ids')" : 0}) * case
     when given.if_version <> coalesce(stored.version, 0)
       or given.needs_run and stored.id is null
       or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
       or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
-      or given.if_parts is not null and ${hasChangedSql('given.if_parts[1]', 'stored.id')}
-      or cardinality(given.if_parts) > 1 and @.have_parts_changed(stored.id, given.if_parts)
+      or ${ofParts ? partsHaveChangedSql : 'given.if_parts is not null'}
       then 0
-    when has_settings
+    when ${hasSettings}
       or stored.state <> 'running'
       or stored.queue <> all(changes.queues)
       or given.removes
@@ -48,7 +65,9 @@ const checkedIdsSql = `array(
     else 1
   end
   from unnest(changes.writes) given
-  left join lateral (${storedIn('@.live_runs')} union all ${storedIn('@.ended_runs')} limit 1) stored on true
+  left join lateral (
+    ${storedIn('@.live_runs')} ${ofEnded ? `union all ${storedIn('@.ended_runs')} limit 1` : 'offset 0'}
+  ) stored on true
 )`
 
 /** Reads `checkedIdsSql` into `failed` and `accounted`. */
@@ -185,61 +204,113 @@ const accountWrites = `
     end loop;
   end;`
 
-const insertInputs = 'insert into @.run_inputs select ids[run], new_version, input from unnest(changes.inputs);'
-
-const startRuns = `insert into @.live_runs ${rowsOf('changes.started')};`
-
 /**
- * Commits a step, or any other change of a live run. It finds each row by a subquery, since with the statistics of an
- * empty table a plain join would read all live runs.
+ * The statements for each list of `changes`. They read `ids` and `new_version`, which are variables, or columns of `source`.
+ * An update finds each row by a subquery, since with the statistics of an empty table a plain join would read all live runs.
  */
-const updateRuns = `
-  update @.live_runs run
-  set ${putNames.map((name) => `${name} = ${valueOf(name)}`).join(', ')}
-  from unnest(changes.changed) put,
-    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
-  where run.ctid = stored.row_id;`
+const tableWrites = (source = '') => {
+  const given = (list: string): string => `${source && `${source}, `}unnest(changes.${list})`
+  return {
+    inputs: [`insert into @.run_inputs select ids[run], new_version, input from ${given('inputs')}`],
+    parts: [
+      `insert into @.run_parts
+      select ids[run], new_version, name, long_name, value
+      from ${given('parts')}
+      on conflict (run, name) do update
+      set version = excluded.version, value = excluded.value`,
+    ],
+    deleted_parts: [
+      `delete from @.run_parts
+      where ctid = any(array(
+        select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
+        from ${given('deleted_parts')} given
+      ))`,
+    ],
+    ended: [
+      `delete from @.live_runs where key = any(changes.ended_keys)${source && ` and exists (select from ${source})`}`,
+      `insert into @.ended_runs ${rowsOf(given('ended'))}`,
+    ],
+    started: [`insert into @.live_runs ${rowsOf(given('started'))}`],
+    changed: [
+      `update @.live_runs run
+      set ${putNames.map((name) => `${name} = ${valueOf(name)}`).join(', ')}
+      from ${given('changed')} put,
+        lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+      where run.ctid = stored.row_id`,
+    ],
+  }
+}
 
-/** Moves the runs that have ended to their own table. */
-const endRuns = `
-  delete from @.live_runs where key = any(changes.ended_keys);
-  insert into @.ended_runs ${rowsOf('changes.ended')};`
+type List = keyof ReturnType<typeof tableWrites>
 
-const putParts = `
-  insert into @.run_parts
-  select ids[run], new_version, name, long_name, value
-  from unnest(changes.parts)
-  on conflict (run, name) do update
-  set version = excluded.version, value = excluded.value;`
+/** The lists that each *shape* of a round may have. A round names the first that fits it. */
+export const shapes: Readonly<Record<string, readonly List[]>> = {
+  ends: ['ended'],
+  starts: ['inputs', 'started'],
+  steps: ['parts', 'changed'],
+  'steps and ends': ['parts', 'deleted_parts', 'ended', 'changed'],
+  any: ['inputs', 'parts', 'deleted_parts', 'ended', 'started', 'changed'],
+}
 
-const deleteParts = `
-  delete from @.run_parts
-  where ctid = any(array(
-    select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
-    from unnest(changes.deleted_parts) given
-  ));`
+/** Whether a claim may miss the round's runs unless an ordered request puts them into their lines. */
+const lacksLanesSql = `changes.enters_lines and (changes.entries is null or exists (
+  select from unnest(changes.entries) entry
+  where (select ${mustOpenLaneSql('lanes', 'entry')} ${fromLaneSql('entry.queue', 'entry.lane')}) is not false
+))`
+
+function shapedStatement(lists: readonly List[]): string {
+  const writes = lists.flatMap((list) => tableWrites('accepted')[list])
+  const searches = { ofEnded: lists.includes('started'), ofParts: lists.includes('ended') || lists.includes('changed') }
+  const mayEnterLines = lists.includes('started') || lists.includes('changed')
+  return `
+    with checked as materialized (
+      select standing.*, ${hasSettingsSql('changes.queues')} as has_any_settings, ${checkedIdsSql('false', searches)} as ids
+      from (${standingSql}) standing
+    ),
+    accepted as (
+      select ids, ${nextVersionSql} as new_version
+      from checked
+      where calm and not absent and has_any_settings is null and 0 < all(ids)
+    ),
+    ${writes.map((write, index) => `write_${index} as (\n${write}\n)`).join(',\n')}
+    select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
+      is_awaited or ${isAwaitedSql('changes.marks')}, ${mayEnterLines ? lacksLanesSql : 'false'}
+    into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
+    from checked;`
+}
+
+/** `written_version` stays null if nothing was written. */
+export const writeUnordered: string = `
+  ${Object.entries(shapes)
+    .map(([name, lists]) => `if changes.shape = '${name}' then ${shapedStatement(lists)}`)
+    .join('\nels')}
+  end if;`
+
+const writeTables = Object.entries(tableWrites())
+  .map(([list, statements]) => `if changes.${list} is not null then\n${statements.join(';\n')};\nend if;`)
+  .join('\n')
 
 /**
- * Puts the runs of `changes` into their lines, and adds their lanes to `effects`. The caller has the lines' lock.
+ * Puts the runs of `changes` into their lines, and adds their lanes to `effects`. The request is ordered.
  * @param onHead - statements for a run `entering` that has become the first of its group.
  */
-export const enterLines = (changes: string, version: string, onHead = 'null;'): string => `
+export const enterLines = (version: string, onHead = 'null;'): string => `
   declare
     entering @.live_runs;
-    entered @.lanes;
+    lane @.lanes;
     entered_age bytea;
     woken @.lanes[];
   begin
-    foreach entering in array coalesce(${changes}.started || ${changes}.changed, '{}') loop
+    foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
       continue when entering.lane is null;
       -- The first of a series of starts has prepared the lane for the younger ones.
-      if (entering.lane = entered.id and entering.age >= entered_age) is not true then
-        entered := @.enter_lane(entering, ${version});
+      if (entering.lane = lane.id and entering.age >= entered_age) is not true then
+        lane := @.enter_lane(entering, ${version});
         entered_age := entering.age;
       end if;
-      woken := woken || entered;
-      if entered.is_grouped then
-        if @.enter_line(entering, entered, ${version}) then
+      woken := woken || lane;
+      if lane.is_grouped then
+        if @.enter_line(entering, lane, ${version}) then
           ${onHead}
         end if;
       end if;
@@ -278,13 +349,11 @@ begin
 end $$;
 
 -- Executes the writes of one round, which have different keys, with one version. "failed" has the transactions whose
--- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked. With "is_early", the
--- caller lacks the lines' lock. It then does nothing, and returns null, if a write needs that. Otherwise it
--- leaves it to the caller to put the runs into their lines.
-create function @.change_runs(effects @.run_effects, changes @.run_changes, failed int[], lost int[], is_early bool)
+-- conditions on keys have failed, and the result adds to them. Those in "lost" are only checked.
+create function @.change_runs(effects @.run_effects, changes @.request_round, failed int[], lost int[])
 returns @.run_effects language plpgsql as $$
 declare
-  new_version bigint := effects.version + 1;
+  new_version bigint := ${nextVersionSql};
   ids bigint[];
   has_settings bool;
   writes @.run_write[];
@@ -295,22 +364,14 @@ declare
   lenders @.live_runs[];
   slot_seekers @.live_runs[];
 begin
-  select true
-  into has_settings
-  from @.queues
-  where id = any(changes.queues) and (is_limited or followed_until_ms is not null);
-  if is_early and has_settings then
-    return null;
-  end if;
   -- The request is alone in this case.
   if ${areIdsUnsetSql} then
     perform @.skip_run_ids();
   end if;
-  ids := ${checkedIdsSql};
+  select has_any_settings, ${checkedIdsSql('has_any_settings', { ofEnded: true, ofParts: true })}
+  into has_settings, ids
+  from (select ${hasSettingsSql('changes.queues')} as has_any_settings offset 0) settings;
   if 0 >= any(ids) or cardinality(failed || lost) > 0 then
-    if is_early then
-      return null;
-    end if;
     ${sortOutWrites}
     if cardinality(failed || lost) > 0 then
       ${dropRefusedWrites}
@@ -320,30 +381,11 @@ begin
     end if;
   end if;
 
-  if changes.inputs is not null then
-    ${insertInputs}
+  ${writeTables}
+  if changes.enters_lines then
+    ${enterLines('new_version', reviewHead)}
   end if;
-  if changes.parts is not null then
-    ${putParts}
-  end if;
-  if changes.deleted_parts is not null then
-    ${deleteParts}
-  end if;
-  if changes.ended is not null then
-    ${endRuns}
-  end if;
-  if changes.started is not null then
-    ${startRuns}
-  end if;
-  if changes.changed is not null then
-    ${updateRuns}
-  end if;
-  if not is_early then
-    if changes.enters_lines then
-      ${enterLines('changes', 'new_version', reviewHead)}
-    end if;
-    ${enrolChanges('changes')}
-  end if;
+  ${enrolChanges}
 
   if accounted is not null then
     foreach new in array coalesce(slot_seekers, '{}') loop

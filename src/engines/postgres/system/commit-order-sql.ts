@@ -25,7 +25,7 @@ export const trimLock: string = `1128354373, ${space}`
 const flushedLock = `1128354374, ${space}`
 export const runsLock: string = `1128354375, ${space}`
 export const tidyLock: string = `1128354376, ${space}`
-export const waitsLock: string = `1128354377, ${space}`
+export const logLock: string = `1128354377, ${space}`
 export const linesLock: string = `1128354378, ${space}`
 export const upgradeLock: string = `1128354379, ${space}`
 /** The lock of the runs with this wake hash. It is odd, unlike that of any key. */

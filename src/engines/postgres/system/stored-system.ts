@@ -37,7 +37,9 @@ export class StoredSystem {
   /** The greatest revision seen so far, in memory that both threads share. */
   readonly seen: BigInt64Array
   readonly #onLost: (error: CardumenError) => void
+  #seenRecord = 0
   #seenVersion = 0
+  #lastTransaction: number | undefined
   #lastRead: Promise<void> = Promise.resolve()
   #confirmation: 'none' | 'sent' | 'outdated' = 'none'
 
@@ -56,13 +58,25 @@ export class StoredSystem {
     if (revision > Atomics.load(this.seen, 0)) Atomics.store(this.seen, 0, BigInt(revision))
   }
 
-  /** The greatest version of the runs that this thread has seen. */
-  get seenVersion(): number {
-    return this.#seenVersion
+  /** The latest row of the runs' log that this thread has seen. */
+  get seenRecord(): number {
+    return this.#seenRecord
   }
 
-  seeVersion(version: number): void {
+  /** The parameter `seen_runs` (`../runs/versions-sql.ts`). */
+  get seenRuns(): string {
+    return `{${this.#seenRecord},${this.#seenVersion},${this.#lastTransaction ?? 'null'}}`
+  }
+
+  seeRecord(version: number): void {
+    this.#seenRecord = Math.max(this.#seenRecord, version)
+    this.seeVersion(version)
+  }
+
+  /** @param transaction - set if the version is the ticket of an own write. */
+  seeVersion(version: number, transaction: number | undefined = this.#lastTransaction): void {
     this.#seenVersion = Math.max(this.#seenVersion, version)
+    this.#lastTransaction = transaction
   }
 
   /**
@@ -106,8 +120,7 @@ export class StoredSystem {
     values: readonly unknown[],
     isSearch = false,
   ): Promise<Fields> {
-    const read = (options: QueryOptions): Promise<Row> =>
-      this.call(database, sql, [this.#seenVersion, ...values], options)
+    const read = (options: QueryOptions): Promise<Row> => this.call(database, sql, [this.seenRuns, ...values], options)
     let row: Row
     try {
       row = await this.#inOrder((options) => read(options()), isSearch ? searchTurnMs : undefined)
@@ -116,7 +129,7 @@ export class StoredSystem {
       row = await read({ isRead: true, timeoutMs: searchTimeoutMs })
     }
     const fields = recordOf<Fields>(row.answer)
-    this.seeVersion(fields[0])
+    this.seeRecord(fields[0])
     return fields
   }
 
