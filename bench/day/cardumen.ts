@@ -15,7 +15,7 @@ export async function open(setup: Setup): Promise<Contender> {
   const { defineWork, join, step } = (await import(library)) as typeof import('../../src/cardumen.ts')
   if (hasClosedPorts) closePorts()
   const system = await join({ home, engine: url })
-  const queue = system.queue('/queues/day', hasLimits ? LIMITS : {})
+  const queue = system.queue('/queues/day', hasLimits ? LIMITS : { ...(setup.hasOrderedGroups && { perGroup: 1 }) })
   await queue.describe()
   const second = hasSecondQueue ? system.queue('/queues/limited', SECOND_LIMITS) : queue
   const declared = functionsOf(async () => undefined)

@@ -3,11 +3,15 @@ import type { Job, Payload } from './job.ts'
 
 /** How a part differs from the plain day. */
 export interface Variant {
+  /** PostgreSQL counts its statements, which slows it. */
+  readonly isCounted?: boolean
   readonly hasLimits?: boolean
   readonly hasClosedPorts?: boolean
   readonly hasPooler?: boolean
   /** Every job is in one of so many groups. By default, half of the jobs are in one of 50. */
   readonly groups?: number
+  /** Each group runs one job at a time. Only Cardumen has this limit. */
+  readonly hasOrderedGroups?: boolean
   /** Two of the five functions use another queue, which has limits. */
   readonly hasSecondQueue?: boolean
   readonly retentionMs?: number

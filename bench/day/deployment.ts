@@ -9,12 +9,13 @@ import { type Setup, SLOTS, WORKERS } from './contender.ts'
 import type { ContenderMethods, ContenderName } from './contender-process.ts'
 import { checkExecutions, type Execution, executionCount, idealMs, type Job } from './job.ts'
 import { postAtFullSpeed, postSteadily } from './requests.ts'
-import type { Store } from './store.ts'
+import type { Counts, Store } from './store.ts'
 
 /** When the jobs arrive: before the clock starts, as fast as they are accepted, or at 100 a second. */
 export type Arrival = 'backlog' | 'full-speed' | 'steady'
 
-export interface Sample {
+/** The counts are for each job. */
+export interface Sample extends Partial<Counts> {
   readonly perSecond: number
   readonly idealPerSecond: number
   readonly medianWaitMs: number
@@ -84,12 +85,14 @@ export class Deployment {
     await this.#store.analyse?.()
 
     const startLogKb = (await this.#store.logKb?.()) ?? 0
+    const count = await this.#store.beginCounting?.()
     const startCpuMs = this.#cpuMs()
     const startMs = monotonicMs()
     await this.release(jobs, arrival)
     await this.#untilSettled(jobs, meanJobMs)
     const elapsedMs = monotonicMs() - startMs
     const cpuMs = this.#cpuMs() - startCpuMs
+    const counts = Object.entries<number>({ ...(await count?.()) })
     const endLogKb = await this.#store.logKb?.()
     const workerMb = Math.max(...this.#workers.map(({ pid }) => residentMb(pid)))
 
@@ -105,6 +108,7 @@ export class Deployment {
       cpuMs: cpuMs / jobs.length,
       logKb: endLogKb === undefined ? undefined : (endLogKb - startLogKb) / jobs.length,
       workerMb,
+      ...Object.fromEntries(counts.map(([name, total]) => [name, total / jobs.length])),
     }
   }
 

@@ -58,6 +58,9 @@ const PLAIN: Load = { ...SHORT, name: 'plain', jobs: 5_000, isPlain: true }
 const LONG: Load = { name: 'long', arrival: 'backlog', jobs: 600, durationsMs: [50, 150] }
 export const STEADY: Load = { name: 'steady', arrival: 'steady', jobs: 300, durationsMs: [20, 300] }
 
+const PLAIN_END_TO_END: Load = { ...END_TO_END, jobs: 3_000, isPlain: true }
+const PLAIN_STEADY: Load = { ...STEADY, isPlain: true }
+
 const MEDIAN_WAIT: RowPlan = { what: 'the wait at 100 jobs a second, median', load: STEADY, field: 'medianWaitMs' }
 
 const PLAIN_BACKLOG: RowPlan = { what: 'a backlog of plain 5 ms jobs', load: PLAIN, field: 'perSecond' }
@@ -129,6 +132,9 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     contenders: [...ENGINES, BATCHING, 'BullMQ'],
     warmUp: PLAIN,
     rows: [
+      { what: 'plain jobs end to end', load: PLAIN_END_TO_END, field: 'perSecond' },
+      { what: 'the wait at 100 plain jobs a second, median', load: PLAIN_STEADY, field: 'medianWaitMs' },
+      { what: 'CPU time for a job, at that pace', load: PLAIN_STEADY, field: 'cpuMs' },
       PLAIN_BACKLOG,
       {
         ...withClaimAhead(PLAIN_BACKLOG, { PostgreSQL: { atLeast: 1.5 }, SQLite: { atLeast: 1.1, goal: 1.5 } }),
@@ -136,6 +142,32 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         alsoBest: { of: [BATCHING], bounds: { PostgreSQL: { atLeast: 0.4, goal: 1 } } },
       },
     ],
+  },
+  counts: {
+    variant: { isCounted: true },
+    contenders: ['PostgreSQL'],
+    warmUp: PLAIN_STEADY,
+    rows: [
+      {
+        what: 'statements for a plain job, at 100 a second',
+        load: PLAIN_STEADY,
+        field: 'statements',
+        bounds: { PostgreSQL: { atMost: 10, goal: 6 } },
+      },
+      { what: 'row writes', load: PLAIN_STEADY, field: 'rowWrites', bounds: { PostgreSQL: { atMost: 6, goal: 5 } } },
+      {
+        what: 'index entries',
+        load: PLAIN_STEADY,
+        field: 'indexEntries',
+        bounds: { PostgreSQL: { atMost: 12.5, goal: 6 } },
+      },
+    ],
+  },
+  'plain-round-trip': {
+    variant: { roundTripMs: 1 },
+    contenders: ['PostgreSQL', 'BullMQ'],
+    warmUp: PLAIN,
+    rows: [{ what: 'plain jobs end to end', load: PLAIN_END_TO_END, field: 'perSecond' }, PLAIN_BACKLOG],
   },
   'plain-ten-workers': {
     variant: { workers: 10 },
@@ -216,6 +248,15 @@ export const PLANS: Readonly<Record<string, Plan>> = {
     contenders: ['PostgreSQL', 'BullMQ'],
     warmUp: END_TO_END,
     rows: [longBacklog({ PostgreSQL: { atLeast: 0.72, goal: 0.9 } })],
+  },
+  'ordered-groups': {
+    variant: { hasOrderedGroups: true, groups: 500 },
+    contenders: ['PostgreSQL'],
+    warmUp: END_TO_END,
+    rows: [
+      { what: 'end to end', load: END_TO_END, field: 'perSecond' },
+      { what: 'a backlog of 5 ms jobs', load: SHORT, field: 'perSecond' },
+    ],
   },
   pooler: {
     variant: { hasPooler: true },

@@ -15,6 +15,9 @@ const UNITS: Readonly<Record<RowPlan['field'], string>> = {
   cpuMs: 'ms',
   logKb: 'KB',
   workerMb: 'MB',
+  statements: '',
+  rowWrites: '',
+  indexEntries: '',
 }
 
 export function sampleName(load: Load, contender: string): string {
