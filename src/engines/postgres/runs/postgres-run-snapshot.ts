@@ -5,7 +5,7 @@ import { recordOf } from '../connection/binary-records.ts'
 import { type PackedQueue, packedQueueSql, settingsOf } from './postgres-queue-rows.ts'
 import { indexedName } from './run-parameters.ts'
 import { entriesOf, namedPartsOf, packedPartSql, packedRunSql, wholeKeySql } from './run-columns.ts'
-import { lastDrawnSql, latestRecordSql, nameBytesMax } from './tables-sql.ts'
+import { latestRecordSql, nameBytesMax } from './tables-sql.ts'
 
 const rowsPerPage = 256
 const allRunsSql = '(select * from @.live_runs union all select * from @.ended_runs) run'
@@ -84,9 +84,11 @@ export async function runSnapshotOf(query: SnapshotQuery): Promise<RunSnapshot> 
     return packed && namedPartsOf(packed)[0]?.value
   }
 
+  // A system of format 2 has no sequence of versions, and is backed up before it is converted.
   const [totals] = await packedOf(`
     select record_send(row(
-      greatest(${latestRecordSql}, ${lastDrawnSql}), (select count(*) from @.run_inputs) + (select count(*) from @.run_parts)
+      greatest(${latestRecordSql}, pg_sequence_last_value(to_regclass('@.run_versions'))),
+      (select count(*) from @.run_inputs) + (select count(*) from @.run_parts)
     )) as packed`)
   const [latestVersion, itemCount] = recordOf<[number, number]>(totals)
   return { latestVersion, itemCount, items, runs, has, part }
