@@ -18,7 +18,7 @@
  *
  * 1. the latest row of the log that the client has seen;
  * 2. the greatest version or ticket that it has seen;
- * 3. the transaction of its last write.
+ * 3. the transaction of its last write, or 0.
  *
  * The store is *calm* since the last event after which a client's history may be lost, or its request overtaken: a gap
  * in the versions, or a request with an `attempt`. A client that has seen a row since then has passed those checks already.

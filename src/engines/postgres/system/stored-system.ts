@@ -39,7 +39,7 @@ export class StoredSystem {
   readonly #onLost: (error: CardumenError) => void
   #seenRecord = 0
   #seenVersion = 0
-  #lastTransaction: number | undefined
+  #lastTransaction = 0
   #lastRead: Promise<void> = Promise.resolve()
   #confirmation: 'none' | 'sent' | 'outdated' = 'none'
 
@@ -65,7 +65,7 @@ export class StoredSystem {
 
   /** The parameter `seen_runs` (`../runs/versions-sql.ts`). */
   get seenRuns(): string {
-    return `{${this.#seenRecord},${this.#seenVersion},${this.#lastTransaction ?? 'null'}}`
+    return `{${this.#seenRecord},${this.#seenVersion},${this.#lastTransaction}}`
   }
 
   seeRecord(version: number): void {
@@ -74,7 +74,7 @@ export class StoredSystem {
   }
 
   /** @param transaction - set if the version is the ticket of an own write. */
-  seeVersion(version: number, transaction: number | undefined = this.#lastTransaction): void {
+  seeVersion(version: number, transaction: number = this.#lastTransaction): void {
     this.#seenVersion = Math.max(this.#seenVersion, version)
     this.#lastTransaction = transaction
   }
