@@ -31,9 +31,11 @@ const emptyClaimsMax = 20
 
 export function describeModel(bed: RunBed): void {
   describe('against the model', () => {
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed++)
-      it(`the operations of seed ${seed} give the results of the model`, async () => {
-        const comparison = new Comparison(seed, bed)
+    const all = Array.from({ length: seeds }, (_, index) => firstSeed + index)
+    const trials = [...all.map((seed) => [seed, false] as const), ...all.slice(1).map((seed) => [seed, true] as const)]
+    for (const [seed, isPlain] of trials)
+      it(`the operations of seed ${seed}${isPlain ? ', without groups or limits,' : ''} give the results of the model`, async () => {
+        const comparison = new Comparison(seed, bed, isPlain)
         await comparison.limitQueues()
         for (let step = 0; step < steps; step++) {
           if (seed % 3 === 0 && step === steps / 2) await bed.reopen()
@@ -51,10 +53,10 @@ export class Comparison {
   readonly #draw: OperationGenerator
   #operation: unknown
 
-  constructor(seed: number, bed: RunBed) {
+  constructor(seed: number, bed: RunBed, isPlain = false) {
     this.#bed = bed
     this.#model = new RunStoreModel(bed.nowMs())
-    this.#draw = new OperationGenerator(seed, bed, this.#model)
+    this.#draw = new OperationGenerator(seed, bed, this.#model, isPlain)
   }
 
   async limitQueues(): Promise<void> {

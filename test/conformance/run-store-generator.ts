@@ -42,6 +42,7 @@ function lenderOf(key: string, { state, flag }: RunFacts): string | undefined {
 export class OperationGenerator {
   nowMs: number
   readonly namedQueues: readonly string[]
+  readonly #isPlain: boolean
   readonly #random: Random
   readonly #bed: RunBed
   readonly #model: RunStoreModel
@@ -53,8 +54,12 @@ export class OperationGenerator {
   readonly #priorities: readonly number[]
   readonly #forgettableTurns = new Set<Turn>()
 
-  /** Each seed uses only some values of each fact, so that some seeds have many runs in one group. */
-  constructor(seed: number, bed: RunBed, model: RunStoreModel) {
+  /**
+   * Each seed uses only some values of each fact, so that some seeds have many runs in one group.
+   * @param isPlain - there are no groups and no limits, which a store may serve by other statements.
+   */
+  constructor(seed: number, bed: RunBed, model: RunStoreModel, isPlain = false) {
+    this.#isPlain = isPlain
     this.#random = seededRandom(seed)
     this.#bed = bed
     this.#model = model
@@ -64,7 +69,7 @@ export class OperationGenerator {
     this.#queues = this.chance(0.5) ? this.namedQueues : ['', ...this.namedQueues]
     this.#modules = this.#firstOf(['mail', 'mail/2', 'm\0'])
     this.#routes = this.#firstOf(['', 'pinned'])
-    this.#groups = ['ann', ...this.#firstOf(['', 'Bob', 'ann/\0', '😀'])]
+    this.#groups = isPlain ? [''] : ['ann', ...this.#firstOf(['', 'Bob', 'ann/\0', '😀'])]
     this.#priorities = this.#firstOf([10, 0, 255])
   }
 
@@ -113,6 +118,7 @@ export class OperationGenerator {
   }
 
   limit(): QueueChange {
+    if (this.#isPlain) return { kind: 'limit', limits: {} }
     const limits = {
       ...(this.chance(0.6) && { concurrency: this.pick([1, 2, 3, 6]) }),
       ...(this.chance(0.5) && { perGroup: this.pick([1, 1, 2]) }),
@@ -132,7 +138,7 @@ export class OperationGenerator {
     return this.pick<QueueChange>([
       this.limit(),
       this.limit(),
-      { kind: 'limit-group', group: this.pick(this.#groups) || 'ann', limits },
+      { kind: 'limit-group', group: this.pick(this.#groups) || 'ann', limits: this.#isPlain ? {} : limits },
       { kind: 'pause', untilMs: this.pick([soonMs, soonMs, this.#farMs, Infinity]) },
       { kind: 'resume' },
       { kind: 'resume' },

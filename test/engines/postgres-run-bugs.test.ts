@@ -15,7 +15,8 @@ const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, r
   ['an end frees no place', 'change_runs', /then -1 else/g, 'then 0 else'],
   ['a limit admits one run too many', 'choose_runs', /whole.concurrency < 1/g, 'whole.concurrency < 0'],
   ['a delayed run begins early', 'choose_runs', /first.due_ms > offer.now_ms/, 'false'],
-  ['a plain lane gives one run too many', 'choose_runs', /limit wanted - 1/, 'limit wanted'],
+  ['an unordered claim ignores limits', 'apply_runs', /when needs_order/, 'when false'],
+  ['an unordered start ignores its lane', 'apply_runs', /when lacks_lanes/, 'when false'],
   ['a rate forgets its starts', 'budget_of', /sum\(count\)/, 'sum(0)'],
   ['a group keeps no turn', 'settle_heads', /due.turn \|\| first.age/g, 'null'],
   ['a run stays below the floor', 'enter_lane', /not entered.is_grouped/, 'false'],
@@ -26,11 +27,18 @@ const bugs: readonly (readonly [effect: string, routine: string, find: RegExp, r
   ['the runs of other workers take no place', 'choose_runs', /whole.reserved \+ 1/, '0'],
 ]
 
+/** These show only without groups and limits. */
+const plainBugs: typeof bugs = [
+  ['a plain lane gives one run too many', 'apply_runs', /limit least\(due.count, missing\)/, 'limit due.count'],
+  ['two lanes of one rank are not merged', 'shares_of', /count\(\*\) > 1/, 'false'],
+  ['plain queues take no turns', 'shares_of', /order by row_number\(\) over \(.*?\),/, 'order by'],
+]
+
 const isDifference = ({ cause }: Error): boolean => cause instanceof assert.AssertionError
 
-async function compare(bed: PostgresRunBed, seedCount = seeds): Promise<void> {
+async function compare(bed: PostgresRunBed, seedCount = seeds, isPlain = false): Promise<void> {
   for (let seed = 1; seed <= seedCount; seed++) {
-    const comparison = new Comparison(seed, bed)
+    const comparison = new Comparison(seed, bed, isPlain)
     await comparison.limitQueues()
     for (let step = 0; step < steps; step++) await comparison.step()
     await bed.clear()
@@ -42,11 +50,12 @@ describe('the model notices', needsPostgres, () => {
   before(async () => (server = await TestPostgres.start()))
   after(() => server.close())
 
-  for (const [effect, routine, find, replace] of bugs)
-    it(`if ${effect}`, async () => {
+  for (const bug of [...bugs, ...plainBugs])
+    it(`if ${bug[0]}`, async () => {
+      const [, routine, find, replace] = bug
       await using bed = await PostgresRunBed.on(server)
       await editRoutine(server, bed.engine, routine, find, replace)
-      await assert.rejects(compare(bed), isDifference)
+      await assert.rejects(compare(bed, seeds, plainBugs.includes(bug)), isDifference)
     })
 
   it('if a new run leaves its lane parked', async () => {

@@ -22,7 +22,8 @@ const bugs: readonly (readonly [effect: string, violation: RegExp, ...edits: Edi
   ],
   [
     "a request that shares the lines' lock waits for the exclusive one",
-    /deadlock/,
+    // The writer may give its request up before the deadlock is seen.
+    /deadlock|answer .* was lost/,
     ['apply_runs', /if is_sharing is null then/, 'if true then'],
   ],
   [

@@ -342,6 +342,8 @@ function drawTicket(actor: Actor): Script<number> {
 
 /** The rest of `take_ticket`. */
 function* storeTicket(actor: Actor): Script {
+  if (!actor.splitsTickets)
+    return yield* statement(actor, 'sets last_ticket', {}, (session) => session.setLastTicket(session.server.lastDrawn))
   for (;;) {
     const drawn = yield* statement(actor, 'reads the last version', {}, ({ server }) => server.lastDrawn)
     yield* statement(actor, `sets last_ticket to ${drawn}`, {}, (session) => session.setLastTicket(drawn))
