@@ -121,6 +121,7 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
           const old = await deployment.startMember(folderOf(version))
           const keys = await old.add(5)
           await old.close()
+          if (etcd !== undefined) await earlier('down')
           await deployment.command(root, 'backup', 'before.db')
           const system = await deployment.join()
           await deployment.assertJobsRun(system, keys)
@@ -133,6 +134,7 @@ for (const engine of ['SQLite', 'PostgreSQL', 'etcd'] as const) {
           await assert.rejects(earlier('restore', 'after.db', ...target), /state-newer/)
           await earlier('restore', 'before.db', ...target)
           const listed = await earlier('work', 'runs', '--json')
+          if (etcd !== undefined) await earlier('down')
           assert.deepEqual(
             keys.filter((key) => !listed.includes(key)),
             [],
