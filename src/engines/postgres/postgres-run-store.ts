@@ -212,7 +212,14 @@ export class PostgresRunStore implements RunStore {
     const transaction: Commanding = {
       conditions: [{ kind: 'present', key: offer.whilePresent }],
       then: [],
-      claim: { offer, id: known.id, listener: waits.listener, sentAtMs: time.nowMs(), wasOutOfWork: known.isOutOfWork },
+      claim: {
+        offer,
+        id: known.id,
+        listener: waits.listener,
+        sentAtMs: time.nowMs(),
+        wasOutOfWork: known.isOutOfWork,
+        expectsGroups: known.hasMetGroups,
+      },
     }
     known.latestClaim = { offer, callers, transaction }
     known.wokenVersion = 0
@@ -224,6 +231,7 @@ export class PostgresRunStore implements RunStore {
       known.retryMs = retryMs
       if (claimed === undefined && count > 0) throw lostAnswer()
       const runs = inTurns(claimed?.slice(end - count, end) ?? [])
+      if (runs.length > 0) known.hasMetGroups = runs.some(({ facts }) => facts.group !== '')
       const hasRoom = hasLeftRoom(offer, { runs, isExhausted })
       known.isOutOfWork = !hasLimits && offer.isAhead !== true && hasRoom && retryMs > offer.nowMs
       divide(callers, runs, retryMs, {

@@ -541,15 +541,15 @@ begin
       -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
       ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
       if is_ordered or is_awaited then
-        if exists (select from @.run_waits where mark = any(effects.marks) and listener <> me) then
+        perform from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me limit 1;
+        if found then
           perform case
             when pg_notification_queue_usage() < 0.5
               then pg_notify('cardumen_' || listener, concat_ws(',', ticket, case when length(news) < 7900 then news end))
           end
           from (
             select listener, string_agg(mark::text, ',') as news
-            from @.run_waits
-            where mark = any(effects.marks) and listener <> me
+            from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me
             group by listener
           ) grouped;
           is_async := true;
@@ -3925,7 +3925,7 @@ begin set local search_path = pg_catalog, pg_temp;
   begin
     if added is not null or dropped is not null then
       call @.begin_hint();
-      perform @.change_waits(me, added, dropped, locked_runs, locks_lines);
+      perform @.change_waits(case when is_listener then me else -me end, added, dropped, locked_runs, locks_lines);
       commit; set local search_path = pg_catalog, pg_temp;
     end if;
     answer := @.check_subjects(system_id, seen, seen_runs, subjects);
@@ -3943,7 +3943,7 @@ returns void language plpgsql set enable_seqscan = off set enable_bitmapscan = o
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 begin
   if dropped is not null then
-    delete from @.run_waits where mark = any(dropped) and listener = me;
+    delete from @.run_waits where mark = any(dropped) and listener in (me, -me);
   end if;
   insert into @.run_waits (listener, mark)
   select me, unnest(added)
@@ -4263,7 +4263,7 @@ begin
                   insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
                 )
               select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), false
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), false
               into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
               from checked;
             elsif changes.shape = 'starts' then
@@ -4312,7 +4312,7 @@ begin
                   insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
                 )
               select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
                   select from unnest(changes.entries) entry
                   where (select (not lanes.is_grouped and entry.age < lanes.floor
                     or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
@@ -4374,7 +4374,7 @@ begin
                   where run.ctid = stored.row_id
                 )
               select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
                   select from unnest(changes.entries) entry
                   where (select (not lanes.is_grouped and entry.age < lanes.floor
                     or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
@@ -4449,7 +4449,7 @@ begin
                   where run.ctid = stored.row_id
                 )
               select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
                   select from unnest(changes.entries) entry
                   where (select (not lanes.is_grouped and entry.age < lanes.floor
                     or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
@@ -4530,7 +4530,7 @@ begin
                   where run.ctid = stored.row_id
                 )
               select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and listener <> me), changes.enters_lines and (changes.entries is null or exists (
+                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
                   select from unnest(changes.entries) entry
                   where (select (not lanes.is_grouped and entry.age < lanes.floor
                     or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
@@ -4549,6 +4549,7 @@ begin
             entered := entered || changes.entries;
           end if;
           if changes.commander is not null then
+            exit unordered when changes.expects_groups and is_calm;
             declare
               offer @.offer := changes.offer;
               scope @.scope := offer.scope;
@@ -4668,7 +4669,7 @@ begin
                         else ''
                       end)) as packed
                   )
-                  select taken.*, is_awaited or exists (select from @.run_waits where mark = any(taken.marks) and listener <> me)
+                  select taken.*, is_awaited or exists (select from @.run_waits where mark = any(taken.marks) and abs(listener) <> me)
                   into taken_runs, taken_marks, is_awaited
                   from (select array_agg(packed) as runs, array_agg(mark) as marks from taken) taken;
                   missing := missing - coalesce(cardinality(taken_runs), 0);
@@ -4786,15 +4787,15 @@ begin
       -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
       ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
       if is_ordered or is_awaited then
-        if exists (select from @.run_waits where mark = any(effects.marks) and listener <> me) then
+        perform from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me limit 1;
+        if found then
           perform case
             when pg_notification_queue_usage() < 0.5
               then pg_notify('cardumen_' || listener, concat_ws(',', ticket, case when length(news) < 7900 then news end))
           end
           from (
             select listener, string_agg(mark::text, ',') as news
-            from @.run_waits
-            where mark = any(effects.marks) and listener <> me
+            from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me
             group by listener
           ) grouped;
           is_async := true;

@@ -18,6 +18,8 @@ export interface KnownOffer {
   retryMs: number
   /** Its latest answer has left slots free, and no limit has held a run back. */
   isOutOfWork: boolean
+  /** Its latest runs included one with a group, so its next claim will probably be ordered. */
+  hasMetGroups: boolean
   /** Set until it is answered. */
   latestClaim: MergedClaim | undefined
 }
@@ -42,6 +44,7 @@ export class KnownOffers {
       wokenVersion: 0,
       retryMs: Infinity,
       isOutOfWork: false,
+      hasMetGroups: false,
       latestClaim: undefined,
     }
     this.#byName.set(name, known)

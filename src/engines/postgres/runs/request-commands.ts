@@ -19,6 +19,8 @@ export interface Claim {
   readonly listener: number | undefined
   /** The system's time as this process knows it. The server compares it with its clock. */
   readonly sentAtMs: number
+  /** See `KnownOffer.hasMetGroups`. */
+  readonly expectsGroups?: boolean
   /** See `KnownOffer.isOutOfWork`. The server does not get it. */
   readonly wasOutOfWork?: boolean
 }

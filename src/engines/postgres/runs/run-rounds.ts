@@ -9,7 +9,7 @@ import { isInLine } from '../../../platform/claims/lines.ts'
 import { packAge, packLane, packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
 import { shapes } from './write-sql.ts'
 
-const fieldCounts = { round: 17, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
+const fieldCounts = { round: 18, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
 const changeFieldCount = 13
 const shapeEntries = Object.entries(shapes)
 /** The server has one table of locks for all its users, with 64 for each connection by default. */
@@ -173,6 +173,7 @@ function packRound(packer: Packer, round: Round): void {
   if (changes === undefined) for (let field = 0; field < changeFieldCount; field++) packer.null()
   else packChanges(packer, changes)
   packer.record(offerFieldCount, claim, packOffer)
+  packer.flag(claim?.expectsGroups)
   packer.bytes(command && JSON.stringify(command))
   packer.int((claim ?? command) && number)
   packer.array(guarded, packInt)

@@ -264,6 +264,7 @@ create table @.idle_offers (
   scope @.scope not null,
   primary key (work_mark, id)
 ) with (fillfactor = 30, ${vacuumed});
+-- The "listener" is negated for a process that only polls.
 create table @.run_waits (
   listener bigint,
   at timestamptz not null default clock_timestamp(),
@@ -389,6 +390,7 @@ create type @.request_round as (
   enters_lines bool,
   entries @.lane_entry[],
   offer @.offer,
+  expects_groups bool,
   command text,
   commander int,
   guarded int[]
