@@ -47,9 +47,16 @@ export function drawJobs(seed: string, count: number, durationsMs: Range, hasSte
 }
 
 /** The job without its options, and without a printed line. */
-export function asPlain({ name, payload }: Job): Job {
+export function asPlain({ name, payload, group }: Job, keepsGroup: boolean): Job {
   const plain = { ...payload, isPrinting: false }
-  return { name, payload: plain, tag: undefined, priority: undefined, group: undefined, delayMs: undefined }
+  return {
+    name,
+    payload: plain,
+    tag: undefined,
+    priority: undefined,
+    group: keepsGroup ? group : undefined,
+    delayMs: undefined,
+  }
 }
 
 function drawJob(

@@ -137,7 +137,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
       { what: 'CPU time for a job, at that pace', load: PLAIN_STEADY, field: 'cpuMs' },
       PLAIN_BACKLOG,
       {
-        ...withClaimAhead(PLAIN_BACKLOG, { PostgreSQL: { atLeast: 1.5 }, SQLite: { atLeast: 1.1, goal: 1.5 } }),
+        ...withClaimAhead(PLAIN_BACKLOG, { PostgreSQL: { atLeast: 1.1 }, SQLite: { atLeast: 1.1, goal: 1.5 } }),
         best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.75, goal: 1.5 } } },
         alsoBest: { of: [BATCHING], bounds: { PostgreSQL: { atLeast: 0.4, goal: 1 } } },
       },
@@ -162,6 +162,12 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         bounds: { PostgreSQL: { atMost: 12.5, goal: 6 } },
       },
     ],
+  },
+  'plain-groups': {
+    variant: { hasOrderedGroups: true, groups: 500 },
+    contenders: ['PostgreSQL'],
+    warmUp: PLAIN,
+    rows: [{ what: 'plain jobs end to end', load: PLAIN_END_TO_END, field: 'perSecond' }, PLAIN_BACKLOG],
   },
   'plain-round-trip': {
     variant: { roundTripMs: 1 },

@@ -118,7 +118,7 @@ function samplerOf(
     round++
     const seed = `${load.name}-${load.hasSteps ? 'workflow' : 'job'}-${round}`
     const drawn = drawJobs(seed, Math.ceil(load.jobs * scale), load.durationsMs, load.hasSteps, groups)
-    const jobs = load.isPlain === true ? drawn.map(asPlain) : drawn
+    const jobs = load.isPlain === true ? drawn.map((job) => asPlain(job, groups !== undefined)) : drawn
     try {
       return await deployment.sample(jobs, load.arrival)
     } catch (cause) {

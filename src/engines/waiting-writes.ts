@@ -14,8 +14,9 @@ export class WaitingWrites<Write extends CheckedTransaction> {
   readonly #sendNext: () => Promise<void>
   readonly #waiting: Waiting<Write>[] = []
   #waitingBytes = 0
+  /** The current call of `sendNext`. */
+  #sending: Promise<void> | undefined
   #isRunning = false
-  #last: Promise<unknown> | undefined
 
   /** @param sendNext - called while transactions are waiting, one call at a time. It must not reject. */
   constructor(sendNext: () => Promise<void>) {
@@ -38,8 +39,7 @@ export class WaitingWrites<Write extends CheckedTransaction> {
       this.#waiting.push({ write, onDone: (done) => resolve(resultOf(done)), reject })
     })
     this.#waitingBytes += write.sizeBytes
-    if (overtaken === undefined) this.#last = result
-    else this.#waiting.push(overtaken)
+    if (overtaken !== undefined) this.#waiting.push(overtaken)
     if (!this.#isRunning) void this.#run()
     return result
   }
@@ -50,7 +50,7 @@ export class WaitingWrites<Write extends CheckedTransaction> {
     return taken
   }
 
-  /** Removes a transaction of `all`. Its promise never settles, so the caller must add another at once. */
+  /** Removes a transaction of `all`. Its promise never settles. */
   withdraw(index: number): void {
     for (const { write } of this.#waiting.splice(index, 1)) this.#waitingBytes -= write.sizeBytes
   }
@@ -66,12 +66,17 @@ export class WaitingWrites<Write extends CheckedTransaction> {
 
   /** Resolves when the transactions that were added so far are over. */
   async settled(): Promise<void> {
-    await Promise.allSettled([this.#last])
+    const earlier = new Set(this.#waiting)
+    while (this.#waiting.some((waiting) => earlier.has(waiting))) await this.#sending
+    await this.#sending
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    while (this.#waiting.length > 0) await this.#sendNext()
+    while (this.#waiting.length > 0) {
+      this.#sending = this.#sendNext()
+      await this.#sending
+    }
     this.#isRunning = false
   }
 }

@@ -286,6 +286,11 @@ export interface Offer extends Scope {
    * worker does not wait for work afterwards, so it counts as busy however few runs it gets.
    */
   readonly isAhead?: boolean
+  /**
+   * The worker sends this claim only in case its unanswered one turns out to be full. If that one leaves room and is
+   * unlimited, the store may answer this one like it, with no runs.
+   */
+  readonly isFollowUp?: boolean
 }
 
 export interface Claimed {

@@ -24,7 +24,7 @@ const bugs: readonly (readonly [effect: string, violation: RegExp, ...edits: Edi
     "a request that shares the lines' lock waits for the exclusive one",
     // The writer may give its request up before the deadlock is seen.
     /deadlock|answer .* was lost/,
-    ['apply_runs', /if is_sharing is null then/, 'if true then'],
+    ['apply_runs', /if not shares_lines then/, 'if true then'],
   ],
   [
     'a new wait ignores a writer that has already looked for waits',

@@ -229,7 +229,8 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   it('a plain job waits for no other start or claim, and adds nothing to the log', async () => {
     await using bed = await PostgresRunBed.on(shared)
-    await editRoutine(shared, bed.engine, 'apply_runs', /% \d+ = 0/, 'is null')
+    // The first claim of an engine is ordered.
+    await bed.claim()
     await bed.start({ first: {} })
     await bed.read('first')
     const recorded = await bed.countOf('@.run_commits')

@@ -80,6 +80,9 @@ if stored_format = ${firstFormat} then
   ${copyGrantsSql}
 else
   alter type @.run_write add attribute if_never_staged bool;
+  alter table @.tallies add may_have_parked bool not null default true;
+  alter type @.budget add attribute may_have_parked bool, add attribute row_id tid;
+  alter type @.candidate add attribute has_next bool;
   execute $types$${requestTypes}$types$;
   alter table @.run_commits drop writer, drop seq, drop answer;
   alter table @.version_gaps add after_record bigint;

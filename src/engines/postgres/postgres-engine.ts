@@ -157,11 +157,13 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
         if (isUnconfirmed) void this.#system.confirm(database, reportAs(this, 'confirm its commits', engineOutage))
         this.#watches.onWritten(news, rounds)
       },
-      (ticket, wakeHashes, offers, hasStandby) => {
-        if (hasStandby) this.#confirmation ??= setTimeout(() => this.#confirmRuns(), confirmationMs).unref()
-        if (ticket !== undefined && ticket % versionsPerTidying === 0) void this.#tidyRuns()
-        if (wakeHashes === undefined) this.#waits.checkAgain()
-        else this.#waits.onWritten(wakeHashes, offers)
+      {
+        onWritten: (ticket, wakeHashes, offers, hasStandby) => {
+          if (hasStandby) this.#confirmation ??= setTimeout(() => this.#confirmRuns(), confirmationMs).unref()
+          if (ticket !== undefined && ticket % versionsPerTidying === 0) void this.#tidyRuns()
+          return this.#waits.onWritten(wakeHashes, offers)
+        },
+        onAnswerLost: () => this.#waits.checkAgain(),
       },
     )
     this.#waits = new RunWaits(

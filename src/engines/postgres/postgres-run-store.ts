@@ -1,6 +1,7 @@
 /** The run store on PostgreSQL. Its writes wait in the engine's queue, and its reads use the engine's connections. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
+import { compareCodePoints } from '../../base/text.ts'
 import type { Condition } from '../../platform/engine.ts'
 import {
   type ClaimableCount,
@@ -50,6 +51,9 @@ import type { RunWaits } from './runs/postgres-run-waits.ts'
 import { countQuery, findQuery, searchOf } from './runs/search-sql.ts'
 
 const queuesPerQuery = 1_000
+/** Only an ordered claim may raise a floor, park a lane or begin a roster. So one follows this many others. */
+const claimsPerReview = 30
+const orderedClaimsMax = 8
 
 interface Found {
   readonly version: number
@@ -72,6 +76,8 @@ export interface RunStoreParts {
 export class PostgresRunStore implements RunStore {
   readonly #engine: RunStoreParts
   readonly #batches = new ReadBatches<object, Found>((asked) => this.#read(asked))
+  /** The first claim is a review, so that short-lived workers make some too. */
+  #claimsUntilReview = 0
 
   constructor(engine: RunStoreParts) {
     this.#engine = engine
@@ -209,6 +215,9 @@ export class PostgresRunStore implements RunStore {
   async #claimFor(callers: readonly Caller[], offer: Offer, known: KnownOffer): Promise<void> {
     const { waits, system, writes, time, onTime } = this.#engine
     const sentMs = monotonicMs()
+    const isReview = this.#claimsUntilReview <= 0
+    known.isSpreading ||= offer.hasMoreRoom === true
+    if (offer.isAhead !== true) known.slots = known.isSpreading ? 1 : Math.max(known.slots, offer.runsMax)
     const transaction: Commanding = {
       conditions: [{ kind: 'present', key: offer.whilePresent }],
       then: [],
@@ -218,20 +227,26 @@ export class PostgresRunStore implements RunStore {
         listener: waits.listener,
         sentAtMs: time.nowMs(),
         wasOutOfWork: known.isOutOfWork,
-        expectsGroups: known.hasMetGroups,
+        expectsOrder: isReview || known.orderedClaimsLeft > 0,
+        isReview,
+        slots: known.slots,
       },
     }
     known.latestClaim = { offer, callers, transaction }
-    known.wokenVersion = 0
+    // A follow-up may not be sent.
+    if (offer.isFollowUp !== true) known.wokenVersion = 0
     try {
-      const { answer, claimed } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
-      const { version, retryMs, end, count, hasLimits, isExhausted, engineMs } = claimAnswerOf(answer)
+      const { answer, claimed, needsOrder } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
+      this.#claimsUntilReview = isReview ? claimsPerReview : this.#claimsUntilReview - 1
+      const { version, retryMs, end, count, hasLimits, isExhausted, isUnsorted, engineMs } = claimAnswerOf(answer)
       if (engineMs !== undefined) onTime({ sentMs, engineMs, receivedMs: monotonicMs() })
       known.claimedVersion = version ?? system.seenRecord
       known.retryMs = retryMs
       if (claimed === undefined && count > 0) throw lostAnswer()
-      const runs = inTurns(claimed?.slice(end - count, end) ?? [])
-      if (runs.length > 0) known.hasMetGroups = runs.some(({ facts }) => facts.group !== '')
+      const taken = claimed?.slice(end - count, end) ?? []
+      const runs = inTurns(isUnsorted === true ? taken.sort(byLaneAndAge) : taken)
+      const hasNeededOrder = needsOrder === true || hasLimits || runs.some(({ facts }) => facts.group !== '')
+      known.orderedClaimsLeft = hasNeededOrder ? orderedClaimsMax : Math.max(0, known.orderedClaimsLeft - 1)
       const hasRoom = hasLeftRoom(offer, { runs, isExhausted })
       known.isOutOfWork = !hasLimits && offer.isAhead !== true && hasRoom && retryMs > offer.nowMs
       divide(callers, runs, retryMs, {
@@ -239,10 +254,23 @@ export class PostgresRunStore implements RunStore {
         ...(hasLimits && offer.isAhead === true && { hasMetLimits: true }),
         ...(isExhausted && { isExhausted }),
       })
+      if (known.latestClaim?.transaction !== transaction) this.#reviewFollowUp(known)
     } catch (error) {
       for (const { reject } of callers) reject(error)
     }
     if (known.latestClaim?.transaction === transaction) known.latestClaim = undefined
+  }
+
+  /** An idle offer is woken for any new run, so a claim that is still unsent would be in vain unless that has happened. */
+  #reviewFollowUp(known: KnownOffer): void {
+    const { waits, writes } = this.#engine
+    const next = known.latestClaim
+    if (next?.offer.isFollowUp !== true) return
+    const isNeedless = known.isOutOfWork && waits.listener !== undefined && known.wokenVersion <= known.claimedVersion
+    if (isNeedless && writes.withdrawClaim(next.transaction)) {
+      known.latestClaim = undefined
+      divide(next.callers, [], known.retryMs, { isUnlimited: true })
+    } else if (writes.isUnsent(next.transaction)) known.wokenVersion = 0
   }
 
   #execute(command: Command | undefined, conditions: readonly Condition[] = []): Promise<Answered> {
@@ -297,6 +325,8 @@ interface ClaimAnswer {
   readonly count: number
   readonly hasLimits: boolean
   readonly isExhausted: boolean
+  /** The runs of each lane have a version of their own, and are in no order. */
+  readonly isUnsorted?: boolean
   /** The server's time, if the worker's was ahead of it. */
   readonly engineMs?: number | undefined
 }
@@ -312,7 +342,17 @@ function claimAnswerOf(packed: Buffer | undefined): ClaimAnswer {
   const count = answer.int()
   const flags = answer.int()
   const engineMs = answer.hasMore ? answer.number() : undefined
-  return { version, retryMs, end, count, isExhausted: (flags & 1) !== 0, hasLimits: (flags & 2) !== 0, engineMs }
+  const [isExhausted, hasLimits, isUnsorted] = [(flags & 1) !== 0, (flags & 2) !== 0, (flags & 4) !== 0]
+  return { version, retryMs, end, count, isExhausted, hasLimits, isUnsorted, engineMs }
+}
+
+function byLaneAndAge(left: ClaimedRun, right: ClaimedRun): number {
+  return (
+    left.version - right.version ||
+    (left.facts.dueMs ?? 0) - (right.facts.dueMs ?? 0) ||
+    left.facts.order - right.facts.order ||
+    compareCodePoints(left.key, right.key)
+  )
 }
 
 /** The server takes several turns of a queue at once, so this restores the order of one run from each. */

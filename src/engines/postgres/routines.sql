@@ -294,7 +294,6 @@ declare
   touched text[];
   topics text;
   last_version bigint;
-  calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   effects @.run_effects;
@@ -302,9 +301,8 @@ declare
   is_ordered bool;
   is_awaited bool;
   ticket bigint;
-  wakes @.wakes;
+  woken_offers bigint[];
   first_version bigint;
-  is_review bool;
   entered @.lane_entry[];
   has_restarted bool;
   ignored text;
@@ -342,8 +340,7 @@ begin
     end if;
   end if;
   if run_rounds is not null then
-    select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-      latest.is_async and latest.version > seen_runs[1] as is_async,
+    select latest.version, latest.is_async and latest.version > seen_runs[1],
       latest.version < seen_runs[1]
       or exists (
         select from @.version_gaps
@@ -352,7 +349,7 @@ begin
       )
       or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
           then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
-    into last_version, calm_version, is_unflushed, is_version_lost
+    into last_version, is_unflushed, is_version_lost
     from @.run_commits latest
     order by latest.version desc
     limit 1;
@@ -360,6 +357,7 @@ begin
       raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
     end if;
     effects.version := pg_sequence_last_value('@.run_versions'::regclass);
+    ignored := nextval('@.survey_stamp');
     if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
       perform set_config('cardumen.expects_dead_rows', 'on', true);
     end if;
@@ -393,7 +391,8 @@ begin
       if is_async or is_unflushed then
         unflushed := head;
       end if;
-      of_runs := record_send(row(last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed));
+      of_runs := record_send(row(last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed,
+        woken_offers));
       return;
     end if;
   end if;
@@ -442,7 +441,7 @@ begin
         end if;
         if changes.commander is not null and changes.commander = any(failed) is not true then
           effects := case
-            when changes.command is null then @.claim(effects, changes.offer, is_review is true)
+            when changes.command is null then @.claim(effects, changes.offer, changes.is_review is true)
             else @.run_command(effects, changes.command::jsonb)
           end;
         end if;
@@ -488,8 +487,8 @@ begin
                 where nth > 0 and write_values[nth] is null and (write_owners[nth] > 0) <> (abs(write_owners[nth]) = any(failed) is true) and abs(write_owners[nth]) = any(lost) is not true and k = write_keys[nth]
                 returning nth
               )
-              select array(select nth from deleted)
-              into removed;
+              select array(select nth from deleted), nextval('@.survey_stamp')
+              into removed, ignored;
               foreach nth_deletion in array removed loop
                 is_removed[nth_deletion] := true;
               end loop;
@@ -537,10 +536,11 @@ begin
   if run_rounds is not null then
     if effects.version > first_version or effects.woken is not null then
       is_async := is_async or current_setting('synchronous_standby_names') <> '';
+      is_awaited := exists (select from @.run_waits where mark = any(effects.marks) and abs(listener) <> me);
       ignored := pg_advisory_xact_lock(1128354377, '@.kv'::regclass::oid::int);
       -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
       ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
-      if is_ordered or is_awaited then
+      if is_awaited then
         perform from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me limit 1;
         if found then
           perform case
@@ -574,20 +574,24 @@ begin
           end;
         end if;
         if entered is not null then
-          wakes := @.wake_workers(entered, null, me, wake_turn, ticket::text);
+          woken_offers := @.wake_workers(entered, me, wake_turn, ticket::text);
           entered := null;
         end if;
-        is_async := (is_async or wakes.has_notified or cardinality(effects.marks) > 5) is true;
+        is_async := (is_async or 0 < any(woken_offers) or cardinality(effects.marks) > 5) is true;
       end if;
-      insert into @.run_commits (version, calm_since, is_async, marks) values (ticket, calm_version, is_async, effects.marks);
+      insert into @.run_commits (version, calm_since, is_async, marks)
+      select ticket, coalesce(latest.calm_since, latest.version), is_async, effects.marks
+      from (select version, calm_since from @.run_commits order by version desc limit 1) latest;
       last_version := ticket;
     else
       is_async := is_async or is_unflushed;
     end if;
-    of_runs := record_send(row(last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed)) || coalesce(record_send(wakes), '');
+    of_runs := record_send(row(last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed,
+      woken_offers));
   end if;
   if attempt > 0 then
     update @.run_commits set calm_since = version + 1 where version = (select version from @.run_commits order by version desc limit 1);
+    ignored := nextval('@.survey_stamp');
   end if;
   if is_async and has_restarted is not true then
     unflushed := head;
@@ -1011,6 +1015,7 @@ begin set local search_path = pg_catalog, pg_temp;
     end loop;
     if topics is not null then
       insert into @.commits (revision, seq) values (head, head);
+      ignored := nextval('@.survey_stamp');
     end if;
     commit; set local search_path = pg_catalog, pg_temp;
     if topics is not null then
@@ -1057,6 +1062,23 @@ begin set local search_path = pg_catalog, pg_temp;
   end;
 end $$;
 
+-- The grant serves roles that have rights only on the tables. A needless new stamp does no harm.
+create sequence if not exists @.survey_stamp;
+grant select, usage on @.survey_stamp to public;
+
+-- The planner evaluates these. That is sound in a statement that names the table "system", since a plan does not outlive
+-- the server, or that table's file.
+create function @.planned_incarnation() returns text language plpgsql immutable as $$
+begin
+  return @.incarnation();
+end $$;
+
+-- A JavaScript number holds this, and its sum with the sequence.
+create function @.first_stamp(system regclass) returns bigint language plpgsql immutable as $$
+begin
+  return hashtextextended(@.incarnation(), 0) >> 12;
+end $$;
+
 create function @.has_restarted() returns bool language plpgsql stable as $$
 begin
   return (select incarnation <> @.incarnation() from @.system limit 1);
@@ -1068,13 +1090,11 @@ create function @.shown_version(system_id text, seen bigint, seen_runs bigint[])
 returns bigint language plpgsql stable set enable_seqscan = off set jit = off as $$
 declare
   last_version bigint;
-  calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   head bigint := @.head(system_id, seen);
 begin
-  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-    latest.is_async and latest.version > seen_runs[1] as is_async,
+  select latest.version, latest.is_async and latest.version > seen_runs[1],
     latest.version < seen_runs[1]
     or exists (
       select from @.version_gaps
@@ -1083,7 +1103,7 @@ begin
     )
     or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
         then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
-  into last_version, calm_version, is_unflushed, is_version_lost
+  into last_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
@@ -1102,7 +1122,6 @@ end $$;
 create function @.confirm_version(system_id text, seen bigint, seen_runs bigint[]) returns bytea language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 declare
   last_version bigint;
-  calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
 begin
@@ -1110,8 +1129,7 @@ begin
     raise insufficient_privilege;
   end if;
   perform @.head(system_id, seen);
-  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-    latest.is_async and latest.version > seen_runs[1] as is_async,
+  select latest.version, latest.is_async and latest.version > seen_runs[1],
     latest.version < seen_runs[1]
     or exists (
       select from @.version_gaps
@@ -1120,7 +1138,7 @@ begin
     )
     or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
         then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
-  into last_version, calm_version, is_unflushed, is_version_lost
+  into last_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
@@ -1158,12 +1176,13 @@ grant select on @.last_ticket to public;
 select pg_catalog.setval('@.run_versions', (select version from @.run_commits order by version desc limit 1)) where pg_sequence_last_value('@.run_versions'::regclass) is null;
 
 -- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. Of two
--- callers at once, the one that sets the sequence last sees the other's ticket.
-create function @.take_ticket() returns bigint language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+-- callers at once, the one that sets the sequence last sees the other's ticket. It may run with any "search_path", since
+-- setting that would cost more than the rest.
+create function @.take_ticket() returns bigint language plpgsql security definer as $$
 declare
-  ticket bigint := nextval('@.run_versions');
+  ticket bigint := pg_catalog.nextval('@.run_versions');
 begin
-  while setval('@.last_ticket', pg_sequence_last_value('@.run_versions'::regclass)) < pg_sequence_last_value('@.run_versions'::regclass) loop
+  while pg_catalog.setval('@.last_ticket', pg_catalog.pg_sequence_last_value('@.run_versions'::pg_catalog.regclass)) operator(pg_catalog.<) pg_catalog.pg_sequence_last_value('@.run_versions'::pg_catalog.regclass) loop
   end loop;
   return ticket;
 end $$;
@@ -1174,7 +1193,7 @@ begin
   if not has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '@.live_runs', 'update') then
     raise insufficient_privilege;
   end if;
-  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int), setval('@.rosters_began', 0);
+  perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int), setval('@.rosters_began', 0), nextval('@.survey_stamp');
   above := setval('@.run_versions', greatest(above, (select version from @.run_commits order by version desc limit 1) + 1, pg_sequence_last_value('@.run_versions'::regclass) + 1));
   insert into @.run_commits (version) values (above);
   return above;
@@ -1327,77 +1346,85 @@ begin set local search_path = pg_catalog, pg_temp;
   end;
 end $$;
 
-create function @.budget_of(settings @.queues, of_group bytea, clock_ms float8)
-returns @.budget language plpgsql as $$
+-- In the order of "groups".
+create function @.budgets_of(settings @.queues, groups bytea[], clock_ms float8)
+returns @.budget[] language plpgsql as $$
 declare
+  budgets @.budget[];
   budget @.budget;
   own @.group_limits;
   expired int;
 begin
-  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns, null::float8,
-    null::float8, null::float8, 0, 0, false
-  into budget
-  from @.tallies
-  where queue = settings.id and group_id = of_group
-  order by version desc
-  limit 1;
-  if not found then
-    budget := row(null, null, 0, 0, 0, of_group, null, null, null, null, null, null, 0, 0, false)::@.budget;
+  budgets := array(
+    select (
+      version, forget_ms, coalesce(running, 0), coalesce(interrupted, 0), coalesce(kept, 0), name, starts_ms, start_counts,
+      turns, case when name = '' then settings.concurrency else nullif(settings.group_concurrency, 'Infinity') end,
+      case when name = '' then settings.rate_calls else settings.group_rate_calls end,
+      case when name = '' then settings.rate_ms else settings.group_rate_ms end, 0, 0, false, may_have_parked is true, row_id
+    )::@.budget
+    from unnest(groups) name
+    left join lateral (
+      select ctid as row_id, * from @.tallies where queue = settings.id and group_id = name order by version desc limit 1
+    ) tally on true
+  );
+  if (settings.has_group_limits or coalesce(settings.rate_ms, settings.group_rate_ms) is not null) is not true then
+    return budgets;
   end if;
-  if of_group = '' then
-    budget.concurrency := settings.concurrency;
-    budget.rate_calls := settings.rate_calls;
-    budget.rate_ms := settings.rate_ms;
-  else
-    if settings.has_group_limits then
-      select * into own from @.group_limits where queue = settings.id and group_id = of_group;
+  for nth in 1 .. cardinality(budgets) loop
+    budget := budgets[nth];
+    if settings.has_group_limits and budget.group_id <> '' then
+      select * into own from @.group_limits where queue = settings.id and group_id = budget.group_id;
+      budget.concurrency := nullif(coalesce(own.concurrency, budget.concurrency), 'Infinity');
+      budget.rate_calls := coalesce(own.rate_calls, budget.rate_calls);
+      budget.rate_ms := coalesce(own.rate_ms, budget.rate_ms);
     end if;
-    budget.concurrency := nullif(coalesce(own.concurrency, settings.group_concurrency), 'Infinity');
-    budget.rate_calls := coalesce(own.rate_calls, settings.group_rate_calls);
-    budget.rate_ms := coalesce(own.rate_ms, settings.group_rate_ms);
-  end if;
-  if budget.rate_ms is not null and budget.starts_ms is not null then
-    expired := width_bucket(clock_ms - budget.rate_ms, budget.starts_ms);
-    budget.starts_ms := budget.starts_ms[expired + 1 :];
-    budget.start_counts := budget.start_counts[expired + 1 :];
-    budget.started := (select coalesce(sum(count), 0) from unnest(budget.start_counts) count);
-  end if;
-  return budget;
+    if budget.rate_ms is not null and budget.starts_ms is not null then
+      expired := width_bucket(clock_ms - budget.rate_ms, budget.starts_ms);
+      budget.starts_ms := budget.starts_ms[expired + 1 :];
+      budget.start_counts := budget.start_counts[expired + 1 :];
+      budget.started := (select coalesce(sum(count), 0) from unnest(budget.start_counts) count);
+    end if;
+    budgets[nth] := budget;
+  end loop;
+  return budgets;
 end $$;
 
-create function @.save_tally(of_queue bytea, budget @.budget, new_version bigint) returns void language plpgsql as $$
+-- The tallies must not have been saved since these budgets were read.
+create function @.save_tallies(of_queue bytea, budgets @.budget[], new_version bigint) returns void language plpgsql as $$
+declare
+  updated_count int;
 begin
-  if budget.version is null then
+  update @.tallies tally
+  set version = new_version,
+    forget_ms = budget.forget_ms,
+    running = budget.running,
+    interrupted = budget.interrupted,
+    kept = budget.kept,
+    starts_ms = budget.starts_ms,
+    start_counts = budget.start_counts,
+    turns = budget.turns,
+    may_have_parked = budget.may_have_parked
+  from unnest(budgets) budget
+  where tally.ctid = budget.row_id;
+  get diagnostics updated_count = row_count;
+  if updated_count < cardinality(budgets) then
     insert into @.tallies
-    values (
-      new_version, budget.forget_ms, budget.running, budget.interrupted, budget.kept, of_queue, budget.group_id,
-      budget.starts_ms, budget.start_counts, budget.turns
-    );
-  else
-    update @.tallies
-    set version = new_version,
-      forget_ms = budget.forget_ms,
-      running = budget.running,
-      interrupted = budget.interrupted,
-      kept = budget.kept,
-      starts_ms = budget.starts_ms,
-      start_counts = budget.start_counts,
-      turns = budget.turns
-    where queue = of_queue and group_id = budget.group_id and version = budget.version;
+    select new_version, forget_ms, running, interrupted, kept, of_queue, group_id, starts_ms, start_counts, turns,
+      may_have_parked
+    from unnest(budgets)
+    where row_id is null;
   end if;
 end $$;
 
--- Counts one claim, which also changes the interrupted and the kept runs by these numbers.
+-- The rare part of "countClaim".
 create function @.with_claim(budget @.budget, interrupted int, kept int, clock_ms float8)
 returns @.budget language plpgsql as $$
 declare
   last int;
   slice_ms float8;
 begin
-  budget.running := budget.running + 1;
   budget.interrupted := budget.interrupted + interrupted;
   budget.kept := budget.kept + kept;
-  budget.is_changed := true;
   if budget.rate_ms is null then
     return budget;
   end if;
@@ -1450,7 +1477,7 @@ begin
   return case when excess > 0 then 1024 * 4 ^ least(excess - 1, 3) else 0 end;
 end $$;
 
--- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_line".
+-- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_lines".
 create function @.enter_lane(run @.live_runs, new_version bigint) returns @.lanes language plpgsql as $$
 declare
   entered @.lanes;
@@ -1523,247 +1550,296 @@ begin
   end loop;
 end $$;
 
--- Makes a run the head of its line unless an older one is, and returns whether it did. The head is not parked then.
-create function @.enter_line(run @.live_runs, entered @.lanes, new_version bigint) returns bool language plpgsql as $$
+-- Makes those of the runs that have entered this lane the heads of their lines, unless older runs are. Returns their
+-- groups. These heads are not parked then.
+create function @.enter_lines(runs @.live_runs[], entered @.lanes, new_version bigint, out groups bytea[])
+language plpgsql as $$
 declare
-  head record;
-  row_id tid;
-  latest_turn bytea;
-  new_place bytea;
-begin
-  if current_setting('cardumen.expects_dead_rows', true) = 'on' then
-    for head in
-    select latest.ctid, latest.lane, latest.age, latest.turn
-    from unnest(@.lanes_of(entered.queue)) lane, lateral (
-      select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-      from @.heads
-      where group_id = run.line and lane = lane.id
-      order by version desc
-      limit 1) latest
-    where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
-    loop
-      if head.lane = entered.id then
-        if head.age < run.age then
-          return false;
-        end if;
-        row_id := head.ctid;
-      end if;
-      if latest_turn is null
-        or substring(head.turn, 10) > substring(latest_turn, 10)
-      then
-        latest_turn := head.turn;
-      end if;
-    end loop;
-  else
-    for head in
-    select latest.ctid, latest.lane, latest.age, latest.turn
-    from @.lanes lane, lateral (
-      select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-      from @.heads
-      where group_id = run.line and lane = lane.id
-      order by version desc
-      limit 1) latest
-    where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
-    loop
-      if head.lane = entered.id then
-        if head.age < run.age then
-          return false;
-        end if;
-        row_id := head.ctid;
-      end if;
-      if latest_turn is null
-        or substring(head.turn, 10) > substring(latest_turn, 10)
-      then
-        latest_turn := head.turn;
-      end if;
-    end loop;
-  end if;
-  new_place := greatest(run.age, latest_turn || run.age) || case when entered.is_waiting then int8send(0) || int8send(-new_version) else '' end;
-  update @.heads
-  set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
-  where ctid = row_id;
-  if not found then
-    insert into @.heads values (new_version, run.due_ms, null, run.line, entered.id, run.age, latest_turn, new_place);
-  end if;
-  if new_place < entered.floor then
-    perform @.lower_floor(entered.queue, entered.id, new_place);
-  end if;
-  return true;
-end $$;
-
--- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is
--- null. The arrays of times park the heads of each group: those of runs with a slot, and the others.
-create function @.settle_heads(
-  of_queue bytea, groups bytea[], ranks int[], turn_head bytea, turn_names bytea[], slot_wakes_ms float8[],
-  wakes_ms float8[], new_version bigint, clock_ms float8
-) returns void language plpgsql as $$
-declare
-  lowered_lane bytea;
   lowered_place bytea;
 begin
   if current_setting('cardumen.expects_dead_rows', true) = 'on' then
-    for lowered_lane, lowered_place in
-    update @.heads head
-    set version = new_version,
-      age = first.age,
-      due_ms = coalesce(first.due_ms, clock_ms),
-      turn = due.turn,
-      place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
-      wake_ms = case when first.age is not null then due.wake_ms end
-    from (
-      select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
-        coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
-        case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+    with fresh as materialized (
+      select run.*, own.ctid as row_id, latest.turn, greatest(run.age, latest.turn || run.age) || case when entered.is_waiting then int8send(0) || int8send(-new_version) else '' end as place
       from (
-        select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
-        from unnest(@.lanes_of(of_queue)) lane
-        where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
-      ) lane,
-        lateral (
-          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-          from @.heads
-          where group_id = groups[nth] and lane = lane.id
-          order by version desc
-          limit 1) old
-      where old.age is not null
-      offset 0
-    ) due
-    left join lateral (
-      select age, due_ms
-      from @.live_runs
-      where lane = due.lane and line = due.group_id and age >= due.age
-      order by age
-      limit 1
-    ) first on true
-    where head.ctid = due.row_id
-      and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
-    returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
-    loop
-      if lowered_place is not null then
-        perform @.lower_floor(of_queue, lowered_lane, lowered_place);
-      end if;
-    end loop;
+        select distinct on (line) line, age, due_ms from unnest(runs) where lane = entered.id order by line, age
+      ) run
+      left join lateral (
+        select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+        from @.heads
+        where group_id = run.line and lane = entered.id
+        order by version desc
+        limit 1) own on true
+      left join lateral (
+        select turn
+        from (
+          select own.turn
+          union all
+          select head.turn
+          from unnest(@.lanes_of(entered.queue)) lane, lateral (
+            select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+            from @.heads
+            where group_id = run.line and lane = lane.id
+            order by version desc
+            limit 1) head
+          where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped and lane.id <> entered.id
+        ) turns
+        where turn is not null
+        order by substring(turn, 10) desc
+        limit 1
+      ) latest on true
+      where (own.age < run.age) is not true),
+      updated as (
+        update @.heads head
+        set version = new_version, due_ms = fresh.due_ms, wake_ms = null, age = fresh.age, turn = fresh.turn, place = fresh.place
+        from fresh
+        where head.ctid = fresh.row_id
+      ),
+      inserted as (
+        insert into @.heads select new_version, due_ms, null, line, entered.id, age, turn, place from fresh where row_id is null
+      )
+    select array(select line from fresh), (select place from fresh where place < entered.floor order by place limit 1)
+    into groups, lowered_place;
   else
-    for lowered_lane, lowered_place in
-    update @.heads head
-    set version = new_version,
-      age = first.age,
-      due_ms = coalesce(first.due_ms, clock_ms),
-      turn = due.turn,
-      place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
-      wake_ms = case when first.age is not null then due.wake_ms end
-    from (
-      select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
-        coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
-        case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+    with fresh as materialized (
+      select run.*, own.ctid as row_id, latest.turn, greatest(run.age, latest.turn || run.age) || case when entered.is_waiting then int8send(0) || int8send(-new_version) else '' end as place
       from (
-        select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
-        from @.lanes lane
-        where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
-      ) lane,
-        lateral (
-          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-          from @.heads
-          where group_id = groups[nth] and lane = lane.id
-          order by version desc
-          limit 1) old
-      where old.age is not null
-      offset 0
-    ) due
-    left join lateral (
-      select age, due_ms
-      from @.live_runs
-      where lane = due.lane and line = due.group_id and age >= due.age
-      order by age
-      limit 1
-    ) first on true
-    where head.ctid = due.row_id
-      and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
-    returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
-    loop
-      if lowered_place is not null then
-        perform @.lower_floor(of_queue, lowered_lane, lowered_place);
-      end if;
+        select distinct on (line) line, age, due_ms from unnest(runs) where lane = entered.id order by line, age
+      ) run
+      left join lateral (
+        select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+        from @.heads
+        where group_id = run.line and lane = entered.id
+        order by version desc
+        limit 1) own on true
+      left join lateral (
+        select turn
+        from (
+          select own.turn
+          union all
+          select head.turn
+          from @.lanes lane, lateral (
+            select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+            from @.heads
+            where group_id = run.line and lane = lane.id
+            order by version desc
+            limit 1) head
+          where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped and lane.id <> entered.id
+        ) turns
+        where turn is not null
+        order by substring(turn, 10) desc
+        limit 1
+      ) latest on true
+      where (own.age < run.age) is not true),
+      updated as (
+        update @.heads head
+        set version = new_version, due_ms = fresh.due_ms, wake_ms = null, age = fresh.age, turn = fresh.turn, place = fresh.place
+        from fresh
+        where head.ctid = fresh.row_id
+      ),
+      inserted as (
+        insert into @.heads select new_version, due_ms, null, line, entered.id, age, turn, place from fresh where row_id is null
+      )
+    select array(select line from fresh), (select place from fresh where place < entered.floor order by place limit 1)
+    into groups, lowered_place;
+  end if;
+  if lowered_place is not null then
+    perform @.lower_floor(entered.queue, entered.id, lowered_place);
+  end if;
+end $$;
+
+-- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is
+-- null. The arrays of times park the heads of each group: those of runs with a slot, and the others. Returns the groups
+-- of the heads that it has written as parked.
+create function @.settle_heads(
+  of_queue bytea, groups bytea[], ranks int[], turn_head bytea, turn_names bytea[], slot_wakes_ms float8[],
+  wakes_ms float8[], new_version bigint, clock_ms float8, out parked bytea[]
+) language plpgsql as $$
+declare
+  lowered bytea[];
+  lane_and_place bytea[];
+begin
+  if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+    with settled as (
+      update @.heads head
+      set version = new_version,
+        age = first.age,
+        due_ms = coalesce(first.due_ms, clock_ms),
+        turn = due.turn,
+        place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
+        wake_ms = case when first.age is not null then due.wake_ms end
+      from (
+        select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
+          coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
+          case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+        from (
+          select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
+          from unnest(@.lanes_of(of_queue)) lane
+          where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
+        ) lane,
+          lateral (
+            select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+            from @.heads
+            where group_id = groups[nth] and lane = lane.id
+            order by version desc
+            limit 1) old
+        where old.age is not null
+        offset 0
+      ) due
+      left join lateral (
+        select age, due_ms
+        from @.live_runs
+        where lane = due.lane and line = due.group_id and age >= due.age
+        order by age
+        limit 1
+      ) first on true
+      where head.ctid = due.row_id
+        and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+      returning head.group_id, head.wake_ms, head.lane, head.place, due.floor
+    )
+    select array(select group_id from settled where wake_ms is not null),
+      array(select array[lane, place] from settled where wake_ms is null and place < floor)
+    into parked, lowered;
+  else
+    with settled as (
+      update @.heads head
+      set version = new_version,
+        age = first.age,
+        due_ms = coalesce(first.due_ms, clock_ms),
+        turn = due.turn,
+        place = greatest(first.age, due.turn || first.age) || case when due.is_waiting then int8send(0) || int8send(-new_version) else '' end,
+        wake_ms = case when first.age is not null then due.wake_ms end
+      from (
+        select lane.floor, lane.is_waiting, old.ctid as row_id, old.lane, old.group_id, old.age,
+          coalesce((turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(lane.rank) || old.group_id)))), old.turn) as turn,
+          case when lane.rank < 256 then slot_wakes_ms[nth] else wakes_ms[nth] end as wake_ms
+        from (
+          select floor, is_waiting, queue, id, rank, generate_subscripts(groups, 1) as nth
+          from @.lanes lane
+          where queue = of_queue and is_grouped and (rank = any(ranks)) is not false
+        ) lane,
+          lateral (
+            select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+            from @.heads
+            where group_id = groups[nth] and lane = lane.id
+            order by version desc
+            limit 1) old
+        where old.age is not null
+        offset 0
+      ) due
+      left join lateral (
+        select age, due_ms
+        from @.live_runs
+        where lane = due.lane and line = due.group_id and age >= due.age
+        order by age
+        limit 1
+      ) first on true
+      where head.ctid = due.row_id
+        and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
+      returning head.group_id, head.wake_ms, head.lane, head.place, due.floor
+    )
+    select array(select group_id from settled where wake_ms is not null),
+      array(select array[lane, place] from settled where wake_ms is null and place < floor)
+    into parked, lowered;
+  end if;
+  if lowered <> '{}' then
+    foreach lane_and_place slice 1 in array lowered loop
+      perform @.lower_floor(of_queue, lane_and_place[1], lane_and_place[2]);
     end loop;
   end if;
 end $$;
 
--- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run. The heads of
--- "unaffected" groups stay as they are. If "ranks" is given, so do those of other ranks, unless one must be parked.
+-- Settles the heads of the named groups, and saves the tallies. A head is parked if the limits admit no run. The heads of
+-- "unaffected" groups stay as they are, and so do those of other "ranks" than any that are given.
+--
+-- A claim that "is_full" has left other groups waiting, which go first. It does not park the groups that it has served,
+-- since their runs have usually ended when their turn comes again. Otherwise the claim that meets them does.
 create function @.settle_groups(
-  settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turn_head bytea, turn_names bytea[],
-  new_version bigint, clock_ms float8
+  settings @.queues, budgets @.budget[], unaffected bytea[], is_full bool, ranks int[], turn_head bytea,
+  turn_names bytea[], new_version bigint, clock_ms float8
 ) returns void language plpgsql as $$
 declare
   budget @.budget;
   groups bytea[];
   slot_wakes_ms float8[];
   wakes_ms float8[];
+  parked bytea[];
+  changed @.budget[];
   forget_ms float8;
+  may_have_parked bool;
   ignored text;
 begin
   foreach budget in array budgets loop
-    forget_ms := case
-      when budget.running + budget.interrupted + budget.kept = 0
-        then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms)
-    end;
-    if budget.is_changed or budget.version is not null and forget_ms > coalesce(budget.forget_ms, 0) then
-      budget.forget_ms := forget_ms;
-      ignored := @.save_tally(settings.id, budget, new_version);
-    end if;
-    continue when budget.group_id = any(unaffected);
-    budget.reserved := 0;
+    continue when budget.group_id = '' or budget.group_id = any(unaffected);
     groups := groups || budget.group_id;
-    slot_wakes_ms := slot_wakes_ms || case when (budget.concurrency < 1 + budget.reserved + case
+    continue when is_full and budget.is_changed;
+    budget.reserved := 0;
+    slot_wakes_ms[cardinality(groups)] := case when (budget.concurrency < 1 + budget.reserved + case
       when true then budget.running
       when settings.keep_slot then greatest(budget.running, budget.kept)
       when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
       else budget.running + budget.interrupted - 0 end) then 'Infinity' when (budget.rate_calls < 1 + budget.reserved + budget.started) then @.rate_end(budget) end;
-    wakes_ms := wakes_ms || case when (budget.concurrency < 1 + budget.reserved + case
+    wakes_ms[cardinality(groups)] := case when (budget.concurrency < 1 + budget.reserved + case
       when false then budget.running
       when settings.keep_slot then greatest(budget.running, budget.kept)
       when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
       else budget.running + budget.interrupted - 0 end) then 'Infinity' when (budget.rate_calls < 1 + budget.reserved + budget.started) then @.rate_end(budget) end;
-    if wakes_ms[cardinality(wakes_ms)] is not null then
-      ranks := null;
+  end loop;
+  if groups is not null then
+    if 'Infinity' > any(wakes_ms) or 'Infinity' > any(slot_wakes_ms) then
+      -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
+      if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+        update @.heads
+        set wake_ms = null
+        where ctid = any(array(
+          select marker.ctid
+          from unnest(@.lanes_of(settings.id)) lane, lateral (
+            select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+            from @.heads
+            where group_id = '' and lane = lane.id
+            order by version desc
+            limit 1) marker
+          where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
+        ));
+      else
+        update @.heads
+        set wake_ms = null
+        where ctid = any(array(
+          select marker.ctid
+          from @.lanes lane, lateral (
+            select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
+            from @.heads
+            where group_id = '' and lane = lane.id
+            order by version desc
+            limit 1) marker
+          where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
+        ));
+      end if;
+    end if;
+    parked := @.settle_heads(settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms);
+  end if;
+  foreach budget in array budgets loop
+    forget_ms := case
+      when budget.running + budget.interrupted + budget.kept = 0 and budget.group_id <> ''
+        then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms)
+    end;
+    may_have_parked := (
+      budget.group_id = any(parked)
+      or budget.may_have_parked and (
+        ranks is not null or budget.group_id = any(unaffected) or wakes_ms[array_position(groups, budget.group_id)] is not null
+      )
+    ) is true;
+    if budget.is_changed
+      or budget.version is not null
+      and (forget_ms > coalesce(budget.forget_ms, 0) or may_have_parked and not budget.may_have_parked)
+    then
+      budget.forget_ms := forget_ms;
+      budget.may_have_parked := may_have_parked;
+      changed := changed || budget;
     end if;
   end loop;
-  if groups is null then
-    return;
+  if changed is not null then
+    ignored := @.save_tallies(settings.id, changed, new_version);
   end if;
-  if 'Infinity' > any(wakes_ms || slot_wakes_ms) then
-    -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
-    if current_setting('cardumen.expects_dead_rows', true) = 'on' then
-      update @.heads
-      set wake_ms = null
-      where ctid = any(array(
-        select marker.ctid
-        from unnest(@.lanes_of(settings.id)) lane, lateral (
-          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-          from @.heads
-          where group_id = '' and lane = lane.id
-          order by version desc
-          limit 1) marker
-        where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
-      ));
-    else
-      update @.heads
-      set wake_ms = null
-      where ctid = any(array(
-        select marker.ctid
-        from @.lanes lane, lateral (
-          select ctid, lane, group_id, age, turn, due_ms, wake_ms, version
-          from @.heads
-          where group_id = '' and lane = lane.id
-          order by version desc
-          limit 1) marker
-        where lane.queue = settings.id and lane.is_grouped and marker.wake_ms >= clock_ms
-      ));
-    end if;
-  end if;
-  ignored := @.settle_heads(
-    settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms
-  );
 end $$;
 
 -- Frees the heads of a lane that are parked until a time in this range.
@@ -1809,74 +1885,82 @@ end $$;
 create function @.apply_moves(moves @.move[], new_version bigint, clock_ms float8)
 returns @.lanes[] language plpgsql as $$
 declare
-  total record;
+  groups bytea[];
+  totals @.move[];
+  have_only_ends bool[];
+  total @.move;
   settings @.queues;
-  budget @.budget;
-  ignored text;
   budgets @.budget[];
+  budget @.budget;
+  was_blocked bool;
   unaffected bytea[];
   queue_lanes @.lanes[];
   each_lane @.lanes;
   hashes bytea[];
   woken @.lanes[];
   has_blockers bool;
+  ignored text;
 begin
-  for total in
-  select queue, counted as group_id, sum(running)::int as running, sum(interrupted)::int as interrupted,
-    sum(kept)::int as kept, bool_or(may_free) as may_free, bool_and(running < 0) as has_only_ends
-  from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
-  where counted is not null
-  group by 1, 2
-  order by 1, 2
+  for groups, totals, have_only_ends in
+  select array_agg(counted), array_agg(summed), array_agg(has_only_ends)
+  from (
+    select queue, counted, bool_and(running < 0) as has_only_ends,
+      (queue, counted, sum(running), sum(interrupted), sum(kept), bool_or(may_free))::@.move as summed
+    from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
+    where counted is not null
+    group by queue, counted
+  ) of_group
+  group by queue
   loop
-    if total.group_id = '' then
-      if budgets is not null then
-        ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms);
-        budgets := null;
-        unaffected := null;
+    total := totals[array_position(groups, '')];
+    select * into settings from @.queues where id = total.queue;
+    settings.id := total.queue;
+    if settings.is_limited and total.may_free then
+      if current_setting('cardumen.expects_dead_rows', true) = 'on' then
+        queue_lanes := array(select lane from unnest(@.lanes_of(settings.id)) lane where queue = settings.id);
+      else
+        queue_lanes := array(select lane from @.lanes lane where queue = settings.id);
       end if;
-      select * into settings from @.queues where id = total.queue;
-      settings.id := total.queue;
-      if settings.is_limited and total.may_free then
-        if current_setting('cardumen.expects_dead_rows', true) = 'on' then
-          queue_lanes := array(select lane from unnest(@.lanes_of(settings.id)) lane where queue = settings.id);
-        else
-          queue_lanes := array(select lane from @.lanes lane where queue = settings.id);
+      foreach each_lane in array queue_lanes loop
+        if each_lane.wake_ms is not null then
+          update @.lanes set wake_ms = null where ctid = (select ctid from @.lanes where queue = settings.id and id between each_lane.id and each_lane.id order by id desc limit 1);
         end if;
-        foreach each_lane in array queue_lanes loop
-          if each_lane.wake_ms is not null then
-            update @.lanes set wake_ms = null where ctid = (select ctid from @.lanes where queue = settings.id and id between each_lane.id and each_lane.id order by id desc limit 1);
-          end if;
-          has_blockers := has_blockers or each_lane.blockers is not null;
-          -- One worker is woken for each module and route. If it fills up, it wakes another.
-          continue when substring(each_lane.id, 5) = any(hashes);
-          hashes := hashes || substring(each_lane.id, 5);
-          woken := woken || each_lane;
-        end loop;
+        has_blockers := has_blockers or each_lane.blockers is not null;
+        continue when substring(each_lane.id, 5) = any(hashes);
+        hashes := hashes || substring(each_lane.id, 5);
+        woken := woken || each_lane;
+      end loop;
+    end if;
+    budgets := @.budgets_of(settings, groups, clock_ms);
+    unaffected := null;
+    for nth in 1 .. cardinality(groups) loop
+      total := totals[nth];
+      budget := budgets[nth];
+      was_blocked := has_blockers or budget.may_have_parked and (budget.concurrency < 1 + budget.reserved + case
+        when false then budget.running
+        when settings.keep_slot then greatest(budget.running, budget.kept)
+        when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
+        else budget.running + budget.interrupted - 0 end);
+      if total.running <> 0 or total.interrupted <> 0 or total.kept <> 0 then
+        budget.running := budget.running + total.running;
+        budget.interrupted := budget.interrupted + total.interrupted;
+        budget.kept := budget.kept + total.kept;
+        budget.is_changed := true;
+        budgets[nth] := budget;
       end if;
-      continue when (total.running, total.interrupted, total.kept) = (0, 0, 0);
-    end if;
-    budget := @.budget_of(settings, total.group_id, clock_ms);
-    if total.has_only_ends and (has_blockers or (budget.concurrency < 1 + budget.reserved + case
-      when false then budget.running
-      when settings.keep_slot then greatest(budget.running, budget.kept)
-      when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
-      else budget.running + budget.interrupted - 0 end)) is not true then
-      unaffected := unaffected || total.group_id;
-    end if;
-    budget.running := budget.running + total.running;
-    budget.interrupted := budget.interrupted + total.interrupted;
-    budget.kept := budget.kept + total.kept;
-    budget.is_changed := (total.running, total.interrupted, total.kept) <> (0, 0, 0);
-    if total.group_id = '' then
-      ignored := @.save_tally(settings.id, budget, new_version);
-    else
-      budgets := budgets || budget;
-    end if;
+      if have_only_ends[nth] then
+        continue when was_blocked;
+      else
+        continue when total.may_free or (budget.concurrency < 1 + budget.reserved + case
+          when false then budget.running
+          when settings.keep_slot then greatest(budget.running, budget.kept)
+          when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
+          else budget.running + budget.interrupted - 0 end) or (budget.rate_calls < 1 + budget.reserved + budget.started);
+      end if;
+      unaffected := unaffected || budget.group_id;
+    end loop;
+    ignored := @.settle_groups(settings, budgets, unaffected, false, null, null, null, new_version, clock_ms);
   end loop;
-  if budgets is not null then
-    ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms);
-  end if;
   return woken;
 end $$;
 
@@ -1919,7 +2003,7 @@ begin
   update @.live_runs set lane = run.lane where key = run.key;
   entered := @.enter_lane(run, new_version);
   if entered.is_grouped then
-    perform @.enter_line(run, entered, new_version);
+    perform @.enter_lines(array[run], entered, new_version);
   end if;
   return array[(run.queue, run.line, 0, 0, 0, true)::@.move];
 end $$;
@@ -1996,7 +2080,7 @@ begin
     order by version desc
     limit 1;
     if not found then
-      roster := (null, pg_sequence_last_value('@.rosters_began'::regclass), 0, 0, 0, decode('ff', 'hex') || int8send(pg_sequence_last_value('@.rosters_began'::regclass)), kind || sha256(of_module), null, null, null)::@.tallies;
+      roster := (null, pg_sequence_last_value('@.rosters_began'::regclass), 0, 0, 0, decode('ff', 'hex') || int8send(pg_sequence_last_value('@.rosters_began'::regclass)), kind || sha256(of_module), null, null, null, false)::@.tallies;
     end if;
   end if;
   return roster;
@@ -2407,28 +2491,37 @@ begin
   end if;
   if changes.enters_lines then
     declare
+      puts @.live_runs[] := changes.started || changes.changed;
       entering @.live_runs;
       lane @.lanes;
       entered_age bytea;
       woken @.lanes[];
+      grouped_lanes @.lanes[];
+      grouped_ids bytea[];
+      new_heads bytea[];
+      of_group bytea;
     begin
-      foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
+      foreach entering in array coalesce(puts, '{}') loop
         continue when entering.lane is null;
         -- The first of a series of starts has prepared the lane for the younger ones.
         if (entering.lane = lane.id and entering.age >= entered_age) is not true then
           lane := @.enter_lane(entering, new_version);
           entered_age := entering.age;
-        end if;
-        woken := woken || lane;
-        if lane.is_grouped then
-          if @.enter_line(entering, lane, new_version) then
-            if has_settings then
-              moves := moves || (entering.queue, entering.group_id, 0, 0, 0, false)::@.move;
-            end if;
+          if lane.is_grouped and lane.id = any(grouped_ids) is not true then
+            grouped_ids := grouped_ids || lane.id;
+            grouped_lanes := grouped_lanes || lane;
           end if;
         end if;
+        woken := woken || lane;
       end loop;
       effects.woken := effects.woken || woken;
+      foreach lane in array coalesce(grouped_lanes, '{}') loop
+        new_heads := @.enter_lines(puts, lane, new_version);
+        continue when has_settings is not true;
+        foreach of_group in array new_heads loop
+          moves := moves || (lane.queue, of_group, 0, 0, 0, false)::@.move;
+        end loop;
+      end loop;
     end;
   end if;
   if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
@@ -2442,9 +2535,9 @@ begin
     if lenders is not null then
       moves := moves || @.review_borrowers(lenders, new_version);
     end if;
-    if moves is not null then
-      effects := @.waking(effects, @.apply_moves(moves, new_version, floor(date_part('epoch', clock_timestamp()) * 1000)));
-    end if;
+  end if;
+  if moves is not null then
+    effects := @.waking(effects, @.apply_moves(moves, new_version, floor(date_part('epoch', clock_timestamp()) * 1000)));
   end if;
   return (
     case when changes.marks is null then effects.version else new_version end, failed, effects.marks || changes.marks,
@@ -2608,10 +2701,10 @@ begin
         insert into @.group_limits values (own.*);
       end if;
     when 'restore-starts' then
-      budget := @.budget_of(old, restored.group_id, clock_ms);
+      budget := (@.budgets_of(old, array[restored.group_id]::bytea[], clock_ms))[1];
       budget.starts_ms := restored.starts_ms;
       budget.start_counts := restored.start_counts;
-      perform @.save_tally(given.id, budget, effects.version);
+      perform @.save_tallies(given.id, array[budget], effects.version);
     when 'limit', 'forget' then
       update @.queues
       set concurrency = case when not (change -> 'only') ? 'concurrency' then concurrency else given.concurrency end,
@@ -2860,6 +2953,9 @@ declare
   kept int;
   nth_group int;
   budget @.budget;
+  page_size int;
+  paged_groups bytea[];
+  paged_budgets @.budget[];
   behind_count int;
   ignored_count int;
   others @.scope[];
@@ -2897,7 +2993,7 @@ begin
     if settings.has_group_limits or settings.group_rate_ms is not null then
       retry_ms := @.free_rated_heads(queue_lanes, scope, effects.version + 1, clock_ms);
     end if;
-    whole := @.budget_of(settings, '', clock_ms);
+    whole := (@.budgets_of(settings, array['']::bytea[], clock_ms))[1];
     ignored_count := case
       when whole.interrupted > 0 or whole.concurrency = 1 and whole.kept > 0
         then @.stranded_of(rest, served, whole.concurrency = 1)
@@ -2913,7 +3009,7 @@ begin
       select (
         lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
         (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-          and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true
+          and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true, false
       )::@.candidate
       from unnest(@.lanes_of(of_queue)) lane,
         lateral (
@@ -2946,7 +3042,7 @@ begin
       select (
         lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
         (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-          and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true
+          and (lane.route = any(scope.routes)) = scope.has_only_routes), lane.is_grouped, true, false
       )::@.candidate
       from @.lanes lane,
         lateral (
@@ -3027,14 +3123,14 @@ begin
               first.rank,
               greatest(next_age, case when is_contested then (turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(first.rank) || first.line)))) end || next_age),
               next_age, first.line, first.lane, case when first.due_ms is not null then next_due_ms end, first.is_own,
-              false, true
+              false, true, false
             )::@.candidate;
             spot := width_bucket(behind, pool);
             pool := pool[: spot] || behind || pool[spot + 1 :];
           end if;
         else
           page := array(
-            select (first.rank, age, age, line, lane, case when first.due_ms is not null then due_ms end, true, false, false)::@.candidate
+            select (first.rank, age, age, line, lane, case when first.due_ms is not null then due_ms end, true, false, false, false)::@.candidate
             from @.live_runs
             where lane = first.lane and line = first.line and age > first.age
             order by age
@@ -3070,19 +3166,29 @@ begin
         continue when taker is null;
       end if;
     end if;
-    if first.is_head then
-      -- A head behind one that is not due is not due either, or has its turn from a clock that is ahead, and waits for it.
-      if (first.due_ms > greatest(offer.now_ms, clock_ms)) is not true then
-        select first.rank, place, age, group_id, lane, case when first.due_ms is not null then due_ms end, first.is_own, true, true
-        into behind
-        from @.heads
-        where lane = first.lane and wake_ms is null and place > first.place
-        order by place
-        limit 1;
-        if found then
-          spot := width_bucket(behind, pool);
-          pool := pool[: spot] || behind || pool[spot + 1 :];
-        end if;
+    -- A head behind one that is not due is not due either, or has its turn from a clock that is ahead, and waits for it.
+    if first.is_head and not first.has_next and (first.due_ms > greatest(offer.now_ms, clock_ms)) is not true then
+      page_size := case
+        when first.is_own and first.due_ms is null
+          then greatest(wanted - coalesce(cardinality(keys), 0), cardinality(groups) - coalesce(cardinality(keys), 0))
+        else 1
+      end;
+      select array_agg((first.rank, place, age, group_id, lane, case when first.due_ms is not null then due_ms end, first.is_own, true, true, true)::@.candidate),
+        first.line || array_agg(group_id)
+      into page, paged_groups
+      from (select * from @.heads where lane = first.lane and wake_ms is null and place > first.place order by place limit page_size) head;
+      if cardinality(page) = page_size then
+        behind := page[page_size];
+        behind.has_next := false;
+        page[page_size] := behind;
+      end if;
+      if pool[1] < page[cardinality(page)] then
+        pool := array(select unnest(pool || page) order by 1);
+      else
+        pool := page || pool;
+      end if;
+      if settings.is_limited then
+        paged_budgets := @.budgets_of(settings, paged_groups, clock_ms);
       end if;
     end if;
     if first.due_ms > offer.now_ms then
@@ -3104,13 +3210,14 @@ begin
       its_turn := (turn_head || int4send(cardinality(turn_names) - array_position(turn_names, (int4send(first.rank) || first.line))));
       if its_turn is null and first.line = '' then
         if whole.group_id is null then
-          whole := @.budget_of(settings, '', clock_ms);
+          whole := (@.budgets_of(settings, array['']::bytea[], clock_ms))[1];
         end if;
         its_turn := whole.turns[first.rank];
       end if;
       if its_turn || first.age > first.place then
         behind := (
-          first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true
+          first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true,
+          false
         )::@.candidate;
         spot := width_bucket(behind, pool);
         pool := pool[: spot] || behind || pool[spot + 1 :];
@@ -3138,7 +3245,10 @@ begin
           retry_ms := '-Infinity';
           exit;
         end if;
-        budget := @.budget_of(settings, first.line, clock_ms);
+        budget := paged_budgets[array_position(paged_groups, first.line)];
+        if budget.group_id is null then
+          budget := (@.budgets_of(settings, array[first.line]::bytea[], clock_ms))[1];
+        end if;
         groups := groups || first.line;
         budgets := budgets || budget;
         nth_group := cardinality(groups);
@@ -3183,10 +3293,24 @@ begin
             keepers := keepers || substring(first.age, 18);
           end if;
         end if;
-        whole := @.with_claim(whole, interrupted, kept, clock_ms);
+        whole.running := whole.running + 1;
+        whole.is_changed := true;
+        if interrupted <> 0 or kept <> 0 or whole.rate_ms is not null then
+          whole := @.with_claim(whole, interrupted, kept, clock_ms);
+        end if;
         if first.line <> '' then
-          budget := @.with_claim(budget, interrupted, kept, clock_ms);
+          budget.running := budget.running + 1;
+          budget.is_changed := true;
+          if interrupted <> 0 or kept <> 0 or budget.rate_ms is not null then
+            budget := @.with_claim(budget, interrupted, kept, clock_ms);
+          end if;
           budgets[nth_group] := budget;
+          -- The rest of the line need not be read if it would be passed over.
+          first.is_last := first.is_last and (served is null and (budget.concurrency < 1 + budget.reserved + case
+            when has_slot then budget.running
+            when settings.keep_slot then greatest(budget.running, budget.kept)
+            when budget.concurrency = 1 then budget.running + budget.interrupted + budget.kept - 0
+            else budget.running + budget.interrupted - 0 end)) is not true;
         end if;
       else
         takers := takers || taker;
@@ -3223,7 +3347,7 @@ begin
       continue when settings.is_limited is not true
       and not exists (select from unnest(floors) where rank = level and is_head);
       if whole.group_id is null then
-        whole := @.budget_of(settings, '', clock_ms);
+        whole := (@.budgets_of(settings, array['']::bytea[], clock_ms))[1];
       end if;
       whole.turns[level] := its_turn;
       whole.is_changed := true;
@@ -3386,7 +3510,7 @@ begin
   return true;
 end $$;
 
--- Gives the runs to the worker in a new version.
+-- Gives the runs to the worker in a new version, and lists them in the order of their keys here.
 create function @.take_runs(effects @.run_effects, offer @.offer, keys bytea[], keepers bytea[])
 returns @.run_effects language plpgsql as $$
 declare
@@ -3446,13 +3570,10 @@ begin
     end if;
   end if;
 
-  if (choice.whole).is_changed then
-    ignored := @.save_tally(of_queue, choice.whole, effects.version);
-  end if;
   if settings.is_limited then
-    if choice.budgets is not null then
+    if choice.budgets is not null or (choice.whole).is_changed then
       ignored := @.settle_groups(
-        settings, choice.budgets, null,
+        settings, choice.budgets || choice.whole, null, cardinality(choice.keys) = wanted,
         case when choice.served is null and settings.keep_slot is not true then choice.ranks end, choice.turn_head,
         choice.turn_names, effects.version, clock_ms
       );
@@ -3474,10 +3595,15 @@ begin
     if choice.keys is not null and choice.rest is not null then
       effects := @.waking(effects, choice.rest);
     end if;
-  elsif choice.groups is not null then
-    ignored := @.settle_heads(
-      of_queue, choice.groups, choice.ranks, choice.turn_head, choice.turn_names, null, null, effects.version, clock_ms
-    );
+  else
+    if (choice.whole).is_changed then
+      ignored := @.save_tallies(of_queue, array[choice.whole], effects.version);
+    end if;
+    if choice.groups is not null then
+      ignored := @.settle_heads(
+        of_queue, choice.groups, choice.ranks, choice.turn_head, choice.turn_names, null, null, effects.version, clock_ms
+      );
+    end if;
   end if;
   if choice.keys is not null then
     return (
@@ -3702,13 +3828,13 @@ begin
       retry_ms := '-Infinity';
     end if;
   end if;
-  has_room := offer.others is not null and (missing > 0 or is_exhausted);
+  has_room := offer.others is not null and (missing > 0 or is_exhausted is true);
   if (was_idle is true) <> (has_room and offer.listener is not null) then
     effects := @.note_offer(effects, offer, was_idle is not true, of_queue);
   end if;
-  effects.answer := float8send(effects.version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
+  effects.answer := float8send(effects.version) || float8send(coalesce(least(retry_ms, parked_until_ms), 'Infinity'))
   || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
-  || int4send(is_exhausted::int + 2 * (has_limits is true)::int);
+  || int4send((is_exhausted is true)::int + 2 * (has_limits is true)::int);
   if is_early then
     effects.answer := effects.answer || float8send(clock_ms);
   end if;
@@ -3753,26 +3879,25 @@ begin
   select * from listed;
 end $$;
 
--- Wakes an idle offer for each run that has "entered" a lane, in turn. It also wakes the "idled" offers of the writer
--- itself if they have missed a run. A worker ignores a notification whose "version" its last claim has seen.
-create function @.wake_workers(entered @.lane_entry[], idled @.idled_offer[], me bigint, turn bigint, version text)
-returns @.wakes language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+-- Wakes idle offers in turn, until they have a slot for each run that has "entered" a lane. One that has fewer free slots
+-- fills up, and wakes another. It returns their ids, and negates those of the writer itself, which get no notification.
+-- A worker ignores a notification whose "version" its last claim has seen.
+create function @.wake_workers(entered @.lane_entry[], me bigint, turn bigint, version text)
+returns bigint[] language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
   entry @.lane_entry;
-  own @.idled_offer;
   offers bigint[];
-  chosen bigint[];
-  own_offers bigint[];
-  has_notified bool;
+  slot_count bigint;
+  woken bigint[];
   ignored text;
 begin
-  foreach entry in array coalesce(entered, '{}') loop
+  foreach entry in array entered loop
     if current_setting('cardumen.expects_dead_rows', true) = 'on' then
       offers := array(
-        select array[id, listener]
+        select array[id, listener, slots]
         from (
-          select id, listener, present_key
+          select id, listener, coalesce((scope).slots, 1)::bigint as slots, present_key
           from @.offers_of(entry) idle
           where work_mark = entry.work_mark and is_idle and (entry.module = (scope).module and (entry.queue = any((scope).queues)) = (scope).has_only_queues
             and (entry.route = any((scope).routes)) = (scope).has_only_routes)
@@ -3784,9 +3909,9 @@ begin
       );
     else
       offers := array(
-        select array[id, listener]
+        select array[id, listener, slots]
         from (
-          select id, listener, present_key
+          select id, listener, coalesce((scope).slots, 1)::bigint as slots, present_key
           from @.idle_offers idle
           where work_mark = entry.work_mark and is_idle and (entry.module = (scope).module and (entry.queue = any((scope).queues)) = (scope).has_only_queues
             and (entry.route = any((scope).routes)) = (scope).has_only_routes)
@@ -3797,28 +3922,34 @@ begin
         limit entry.count
       );
     end if;
-    continue when offers = '{}';
-    foreach chosen slice 1 in array offers loop
-      turn := chosen[1];
-      if chosen[2] = me then
-        own_offers := own_offers || turn;
-      else
-        ignored := case
-          when pg_notification_queue_usage() < 0.5
-            then pg_notify('cardumen_' || chosen[2], concat_ws(',', version, turn))
-        end;
-        has_notified := true;
-      end if;
+    slot_count := 0;
+    for nth in 1 .. coalesce(array_length(offers, 1), 0) loop
+      turn := offers[nth][1];
+      woken := woken || case when offers[nth][2] = me then -turn else turn end;
+      ignored := case when offers[nth][2] <> me then case
+        when pg_notification_queue_usage() < 0.5
+          then pg_notify('cardumen_' || offers[nth][2], concat_ws(',', version, turn))
+      end end;
+      slot_count := slot_count + offers[nth][3];
+      exit when slot_count >= entry.count;
     end loop;
   end loop;
-  if idled is not null then
-    foreach own in array idled loop
-      if @.next_run_ms(own.work_mark) < own.retry_ms then
-        own_offers := own_offers || own.id;
-      end if;
-    end loop;
-  end if;
-  return (turn, own_offers, has_notified)::@.wakes;
+  return woken;
+end $$;
+
+-- Those of the writer's "idled" offers that have missed a run, in the same form.
+create function @.missed_offers(idled @.idled_offer[]) returns bigint[] language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
+declare
+  own @.idled_offer;
+  woken bigint[];
+begin
+  foreach own in array idled loop
+    if @.next_run_ms(own.work_mark) < own.retry_ms then
+      woken := woken || -own.id;
+    end if;
+  end loop;
+  return woken;
 end $$;
 
 -- Records whether an offer has a free slot. A worker that has filled up may have been woken for further runs, so it
@@ -3829,7 +3960,7 @@ declare
   queue_lanes @.lanes[];
   each_lane @.lanes;
 begin
-  update @.idle_offers set is_idle = has_room where ctid = (select ctid from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1);
+  update @.idle_offers set is_idle = has_room, scope = offer.scope where ctid = (select ctid from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1);
   if has_room then
     if not found then
       -- The scopes of a worker do not overlap, so it has given these up. A run that woke one would wait for a poll.
@@ -3837,7 +3968,7 @@ begin
       where work_mark = offer.work_mark
         and present_key = offer.present_key
         and (scope).module = (offer.scope).module
-        and scope is distinct from offer.scope
+        and ((scope).has_only_queues, (scope).queues, (scope).has_only_routes, (scope).routes) <> ((offer.scope).has_only_queues, (offer.scope).queues, (offer.scope).has_only_routes, (offer.scope).routes)
         and case
           when (scope).has_only_queues and (offer.scope).has_only_queues then (scope).queues && (offer.scope).queues
           when (scope).has_only_queues then not (scope).queues <@ (offer.scope).queues
@@ -3850,7 +3981,11 @@ begin
           when (offer.scope).has_only_routes then not (offer.scope).routes <@ (scope).routes
           else true
         end;
-      insert into @.idle_offers values (offer.id, offer.listener, offer.work_mark, true, offer.present_key, offer.scope);
+      if found then
+        perform nextval('@.survey_stamp');
+      end if;
+      insert into @.idle_offers
+      values (offer.id, offer.listener, offer.work_mark, true, offer.present_key, offer.scope);
     end if;
     return effects;
   end if;
@@ -4030,13 +4165,6 @@ begin
   );
 end $$;
 
--- The planner evaluates this, which is sound in a statement that reads "system": a plan does not outlive the server, or
--- that table's file.
-create function @.planned_incarnation() returns text language plpgsql immutable as $$
-begin
-  return @.incarnation();
-end $$;
-
 -- Executes a command other than a claim.
 create function @.run_command(effects @.run_effects, command jsonb) returns @.run_effects language plpgsql as $$
 begin
@@ -4053,7 +4181,8 @@ end $$;
 -- request must begin again. "entered" and "idled" are left for "wake_workers" after the commit.
 create function @.apply_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
-  run_rounds @.request_round[], required_keys bytea[], locked_runs int[], expects_order bool, is_busy bool, out answer bytea, out is_async bool, out entered @.lane_entry[], out idled @.idled_offer[]
+  run_rounds @.request_round[], required_keys bytea[], locked_runs int[], stamp bigint, shares_lines bool,
+  expects_order bool, is_busy bool, out answer bytea, out is_async bool, out entered @.lane_entry[], out idled @.idled_offer[]
 ) language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
 set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
 declare
@@ -4064,7 +4193,6 @@ declare
   reason text;
   is_lost bool;
   last_version bigint;
-  calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;
   effects @.run_effects;
@@ -4072,59 +4200,60 @@ declare
   is_ordered bool;
   is_awaited bool;
   ticket bigint;
-  wakes @.wakes;
+  woken_offers bigint[];
   is_met bool;
   is_alone bool;
-  is_sharing bool;
+  needs_survey bool;
   locked int;
   queued_at timestamptz;
   queued_ms float8;
   is_calm bool;
   is_absent bool;
-  is_review bool;
   has_restarted bool;
   has_settings bool;
   lost int[];
-  round_answers bytea;
+  round_answers bytea[];
   ignored text;
 begin
-  if locked_runs is null or attempt > 0 or pg_sequence_last_value('@.run_ids'::regclass) is null then
-    is_alone := true;
-    is_ordered := true;
-    is_met := not pg_try_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
-    if is_met then
-      ignored := pg_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
+  if locked_runs is null or attempt > 0 or pg_sequence_last_value('@.run_ids'::regclass) is null or not (pg_try_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int)
+    and pg_try_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)
+    and (
+      required_keys is null
+      or cardinality(required_keys) = 1 and pg_try_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2))
+    )) then
+    if locked_runs is null or attempt > 0 or pg_sequence_last_value('@.run_ids'::regclass) is null then
+      is_alone := true;
+      locked_runs := '{}';
+      stamp := null;
+      is_ordered := true;
+      is_met := not pg_try_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
+      if is_met then
+        ignored := pg_advisory_xact_lock(1128354375, '@.kv'::regclass::oid::int);
+      end if;
+      if attempt > 0 then
+        ignored := pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
+      end if;
+    else
+      if not pg_try_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int) then
+        is_met := true;
+        queued_at := clock_timestamp();
+        ignored := pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int);
+        queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+      end if;
     end if;
-    if attempt > 0 then
-      ignored := pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
-    end if;
-    if cardinality(required_keys) > 1 then
-      perform pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
+    ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
+    if required_keys is not null then
       perform pg_advisory_xact_lock_shared(lock)
       from unnest(array(select (hashtextextended(encode(key, 'hex'), '@.kv'::regclass::oid::int) & -2) from unnest(required_keys) key order by 1)) lock;
-    else
-      ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)::text
-        || pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
     end if;
-  else
-    if not pg_try_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int) then
-      is_met := true;
-      queued_at := clock_timestamp();
-      ignored := pg_advisory_xact_lock_shared(1128354375, '@.kv'::regclass::oid::int);
-      queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
-    end if;
-    if cardinality(required_keys) > 1 then
-      perform pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int);
-      perform pg_advisory_xact_lock_shared(lock)
-      from unnest(array(select (hashtextextended(encode(key, 'hex'), '@.kv'::regclass::oid::int) & -2) from unnest(required_keys) key order by 1)) lock;
-    else
-      ignored := pg_advisory_xact_lock_shared(1128354372, '@.kv'::regclass::oid::int)::text
-        || pg_advisory_xact_lock_shared((hashtextextended(encode(required_keys[1], 'hex'), '@.kv'::regclass::oid::int) & -2));
-    end if;
-    foreach locked in array locked_runs loop
-      ignored := pg_advisory_xact_lock(('@.kv'::regclass::oid::int::bigint << 32 # locked | 1));
-    end loop;
-    if expects_order or (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+  end if;
+  foreach locked in array locked_runs loop
+    ignored := pg_advisory_xact_lock(('@.kv'::regclass::oid::int::bigint << 32 # locked | 1));
+  end loop;
+  if (stamp is not null and (not shares_lines or pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int)) and stamp = (@.first_stamp('@.system'::regclass) + pg_sequence_last_value('@.survey_stamp'::regclass)) and seen_runs[2] <= pg_sequence_last_value('@.run_versions'::regclass))
+    is not true
+  then
+    if is_alone or expects_order or stamp is null and (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
       if not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
         is_met := true;
         queued_at := clock_timestamp();
@@ -4132,65 +4261,76 @@ begin
         queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
       end if;
       is_ordered := true;
-    end if;
-  end if;
-  if is_ordered then
-    select standing.*, case when run_rounds[1].writes is not null then (select true from @.queues where id = any(run_rounds[1].queues) and (is_limited or followed_until_ms is not null) limit 1) is true end
-    into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings
-    from (
-      select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-        latest.is_async and latest.version > seen_runs[1] as is_async,
-        seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-        and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-        required_keys is not null
-        and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-      from @.run_commits latest
-      order by latest.version desc
-      limit 1) standing;
-    if (is_calm and attempt = 0) is not true then
-      select id, closed, incarnation, compacted, (select revision from @.commits order by revision desc limit 1),
-        exists (select from @.gaps where before > seen and after < seen)
-      into found_id, reason, known, done, head, is_lost
-      from @.system;
-      if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
-        perform @.refuse(reason, found_id is distinct from system_id, seen);
+      select standing.*, case when run_rounds[1].writes is not null then (select true from @.queues where id = any(run_rounds[1].queues) and (is_limited or followed_until_ms is not null) limit 1) is true end
+      into last_version, is_calm, is_absent, has_settings
+      from (
+        select latest.version,
+          seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+          and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+          required_keys is not null
+          and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+        from @.run_commits latest
+        order by latest.version desc
+        limit 1) standing;
+      if (is_calm and attempt = 0) is not true then
+        select id, closed, incarnation, compacted, (select revision from @.commits order by revision desc limit 1),
+          exists (select from @.gaps where before > seen and after < seen)
+        into found_id, reason, known, done, head, is_lost
+        from @.system;
+        if pg_is_in_recovery() or reason is not null or found_id is distinct from system_id or seen > head or is_lost then
+          perform @.refuse(reason, found_id is distinct from system_id, seen);
+        end if;
+        has_restarted := known <> @.incarnation();
+        if has_restarted and is_alone is null then
+          return;
+        end if;
+        if has_restarted then
+          head := @.turn(system_id, seen);
+        end if;
+        select latest.version, latest.is_async and latest.version > seen_runs[1],
+          latest.version < seen_runs[1]
+          or exists (
+            select from @.version_gaps
+            where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+                then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end)
+          )
+          or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+              then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
+        into last_version, is_unflushed, is_version_lost
+        from @.run_commits latest
+        order by latest.version desc
+        limit 1;
+        if is_version_lost then
+          raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
+        end if;
+        perform from @.commits where writer = me and seq >= number;
+        if found then
+          raise 'a later request has overtaken it' using errcode = 'CD003';
+        end if;
+        insert into @.commits (revision, writer, seq) select head, me, number where attempt > 0;
       end if;
-      has_restarted := known <> @.incarnation();
-      if has_restarted and is_alone is null then
+      if is_absent and cardinality(required_keys) > 1 then
+        run_rounds := '{}';
+      end if;
+      effects.version := pg_sequence_last_value('@.run_versions'::regclass);
+      ignored := nextval('@.survey_stamp');
+      if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+        perform set_config('cardumen.expects_dead_rows', 'on', true);
+      end if;
+    else
+      if shares_lines then
+        if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
+          is_met := true;
+          queued_at := clock_timestamp();
+          ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
+          queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
+        end if;
+      end if;
+      stamp := (@.first_stamp('@.system'::regclass) + pg_sequence_last_value('@.survey_stamp'::regclass));
+      needs_survey := true;
+      if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
         return;
       end if;
-      if has_restarted then
-        head := @.turn(system_id, seen);
-      end if;
-      select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-        latest.is_async and latest.version > seen_runs[1] as is_async,
-        latest.version < seen_runs[1]
-        or exists (
-          select from @.version_gaps
-          where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
-              then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end)
-        )
-        or (seen_runs[2] > greatest(latest.version, pg_sequence_last_value('@.last_ticket'::regclass)) or case when seen_runs[3] < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
-            then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end) and @.has_restarted()
-      into last_version, calm_version, is_unflushed, is_version_lost
-      from @.run_commits latest
-      order by latest.version desc
-      limit 1;
-      if is_version_lost then
-        raise 'version % of the runs was lost in a failover or a restore', seen_runs[2] using errcode = 'CD001';
-      end if;
-      perform from @.commits where writer = me and seq >= number;
-      if found then
-        raise 'a later request has overtaken it' using errcode = 'CD003';
-      end if;
-      insert into @.commits (revision, writer, seq) select head, me, number where attempt > 0;
-    end if;
-    if is_absent and cardinality(required_keys) > 1 then
-      run_rounds := '{}';
-    end if;
-    effects.version := pg_sequence_last_value('@.run_versions'::regclass);
-    if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
-      perform set_config('cardumen.expects_dead_rows', 'on', true);
     end if;
   end if;
   foreach changes in array run_rounds loop
@@ -4198,77 +4338,86 @@ begin
     declare
       written_version bigint;
       lacks_lanes bool;
+      is_accounted bool;
+      moves @.move[];
       failed int[];
+      new_survey bytea;
     begin
       if is_ordered is null then
         <<unordered>>
         begin
           if changes.writes is not null then
-            if changes.entries is not null then
-              if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
-                is_met := true;
-                queued_at := clock_timestamp();
-                ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
-                queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
-              end if;
-              is_sharing := true;
-              if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+            if needs_survey then
+              select standing.*, settings.*
+              into last_version, is_calm, is_absent, has_settings, is_accounted
+              from (
+                select latest.version,
+                  seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                  and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                  required_keys is not null
+                  and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                from @.run_commits latest
+                order by latest.version desc
+                limit 1) standing, (
+                  select bool_or(is_limited or followed_until_ms is not null) is true, bool_or(keep_slot or followed_until_ms is not null)
+                  from @.queues
+                  where id = any(changes.queues)
+                ) settings;
+              if (is_calm and not is_absent) is not true then
                 return;
               end if;
+              exit unordered when is_accounted or has_settings and changes.is_countable is null;
+              if changes.enters_lines then
+                lacks_lanes := has_settings or changes.entries is null or not shares_lines;
+                if not lacks_lanes then
+                  lacks_lanes := exists (
+                    select from unnest(changes.entries) entry
+                    where (select (not lanes.is_grouped and entry.age < lanes.floor
+                      or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+                  );
+                end if;
+              end if;
             end if;
-            if changes.shape = 'ends' then
-              with checked as materialized (
-                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
-                  select coalesce(stored.id, 0) * case
-                    when given.if_version <> coalesce(stored.version, 0)
-                      or given.needs_run and stored.id is null
-                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
-                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
-                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
-                      then 0
-                    when false
-                      or stored.state <> 'running'
-                      or stored.queue <> all(changes.queues)
-                      or given.removes
-                      or given.replaces_input
-                      then -1
-                    else 1
-                  end
-                  from unnest(changes.writes) given
-                  left join lateral (
-                    select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
-                  ) stored on true
-                ) as ids
-                from (
-                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-                    latest.is_async and latest.version > seen_runs[1] as is_async,
-                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                    required_keys is not null
-                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                  from @.run_commits latest
-                  order by latest.version desc
-                  limit 1) standing
-              ),
-                accepted as (
-                  select ids, nextval('@.run_versions') as new_version
-                  from checked
-                  where calm and not absent and has_any_settings is null and 0 < all(ids)
-                ),
-                write_0 as (
-                  delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
-                ),
-                write_1 as (
-                  insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
-                )
-              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), false
-              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
-              from checked;
+            if changes.shape = 'plain ends' then
+              declare
+                new_version bigint := nextval('@.run_versions');
+                ended_count int;
+              begin
+                if has_settings then
+                  with gone as (
+                    delete from @.live_runs stored
+                    where key = any(changes.ended_keys)
+                      and version = (changes.writes[array_position(changes.ended_keys, key)]).if_version
+                      and state = 'running'
+                      and queue = any(changes.queues)
+                      and (((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).version <> coalesce((select version from @.run_parts where run = stored.id and name = ((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).name), 0)) is not true
+                    returning id, key, queue, group_id, state, is_exempt, is_interrupted, keeps_slot), ended as (
+                      insert into @.ended_runs select gone.id, put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from gone, unnest(changes.ended) put where put.key = gone.key)
+                  select count(*), array_agg((gone.queue, gone.group_id, case when settings.is_limited and gone.state = 'running' and gone.is_exempt is null then -1 else 0 end, case when settings.is_limited and gone.state = 'ready' and gone.is_interrupted and gone.is_exempt is null then -1 else 0 end, case when settings.is_limited and (case when settings.keep_slot then gone.keeps_slot
+                    else gone.state = 'waiting' and gone.is_interrupted and gone.is_exempt is null end) then -1 else 0 end, true)::@.move) filter (where settings.is_limited)
+                  into ended_count, moves
+                  from gone left join @.queues settings on settings.id = gone.queue;
+                else
+                  with gone as (
+                    delete from @.live_runs stored
+                    where key = any(changes.ended_keys)
+                      and version = (changes.writes[array_position(changes.ended_keys, key)]).if_version
+                      and state = 'running'
+                      and queue = any(changes.queues)
+                      and (((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).version <> coalesce((select version from @.run_parts where run = stored.id and name = ((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).name), 0)) is not true
+                    returning id, key, queue, group_id, state, is_exempt, is_interrupted, keeps_slot)
+                  insert into @.ended_runs select gone.id, put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from gone, unnest(changes.ended) put where put.key = gone.key;
+                  get diagnostics ended_count = row_count;
+                end if;
+                if ended_count < cardinality(changes.writes) then
+                  return;
+                end if;
+                written_version := new_version;
+              end;
             elsif changes.shape = 'starts' then
-              with checked as materialized (
-                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+              with accepted as (
+                select ids, nextval('@.run_versions') as new_version
+                from (select array(
                   select coalesce(stored.id, nextval('@.run_ids')) * case
                     when given.if_version <> coalesce(stored.version, 0)
                       or given.needs_run and stored.id is null
@@ -4288,40 +4437,20 @@ begin
                   left join lateral (
                     select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
                   ) stored on true
-                ) as ids
-                from (
-                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-                    latest.is_async and latest.version > seen_runs[1] as is_async,
-                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                    required_keys is not null
-                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                  from @.run_commits latest
-                  order by latest.version desc
-                  limit 1) standing
+                ) as ids offset 0) checked
+                where 0 < all(ids)
               ),
-                accepted as (
-                  select ids, nextval('@.run_versions') as new_version
-                  from checked
-                  where calm and not absent and has_any_settings is null and 0 < all(ids)
-                ),
                 write_0 as (
                   insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
                 ),
                 write_1 as (
                   insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
                 )
-              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
-                  select from unnest(changes.entries) entry
-                  where (select (not lanes.is_grouped and entry.age < lanes.floor
-                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
-                ))
-              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
-              from checked;
+              select new_version into written_version from accepted;
             elsif changes.shape = 'steps' then
-              with checked as materialized (
-                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+              with accepted as (
+                select ids, nextval('@.run_versions') as new_version
+                from (select array(
                   select coalesce(stored.id, 0) * case
                     when given.if_version <> coalesce(stored.version, 0)
                       or given.needs_run and stored.id is null
@@ -4342,23 +4471,9 @@ begin
                   left join lateral (
                     select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
                   ) stored on true
-                ) as ids
-                from (
-                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-                    latest.is_async and latest.version > seen_runs[1] as is_async,
-                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                    required_keys is not null
-                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                  from @.run_commits latest
-                  order by latest.version desc
-                  limit 1) standing
+                ) as ids offset 0) checked
+                where 0 < all(ids)
               ),
-                accepted as (
-                  select ids, nextval('@.run_versions') as new_version
-                  from checked
-                  where calm and not absent and has_any_settings is null and 0 < all(ids)
-                ),
                 write_0 as (
                   insert into @.run_parts
                   select ids[run], new_version, name, long_name, value
@@ -4373,17 +4488,11 @@ begin
                     lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
                   where run.ctid = stored.row_id
                 )
-              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
-                  select from unnest(changes.entries) entry
-                  where (select (not lanes.is_grouped and entry.age < lanes.floor
-                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
-                ))
-              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
-              from checked;
+              select new_version into written_version from accepted;
             elsif changes.shape = 'steps and ends' then
-              with checked as materialized (
-                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+              with accepted as (
+                select ids, nextval('@.run_versions') as new_version
+                from (select array(
                   select coalesce(stored.id, 0) * case
                     when given.if_version <> coalesce(stored.version, 0)
                       or given.needs_run and stored.id is null
@@ -4404,23 +4513,9 @@ begin
                   left join lateral (
                     select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
                   ) stored on true
-                ) as ids
-                from (
-                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-                    latest.is_async and latest.version > seen_runs[1] as is_async,
-                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                    required_keys is not null
-                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                  from @.run_commits latest
-                  order by latest.version desc
-                  limit 1) standing
+                ) as ids offset 0) checked
+                where 0 < all(ids)
               ),
-                accepted as (
-                  select ids, nextval('@.run_versions') as new_version
-                  from checked
-                  where calm and not absent and has_any_settings is null and 0 < all(ids)
-                ),
                 write_0 as (
                   insert into @.run_parts
                   select ids[run], new_version, name, long_name, value
@@ -4448,17 +4543,11 @@ begin
                     lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
                   where run.ctid = stored.row_id
                 )
-              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
-                  select from unnest(changes.entries) entry
-                  where (select (not lanes.is_grouped and entry.age < lanes.floor
-                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
-                ))
-              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
-              from checked;
+              select new_version into written_version from accepted;
             elsif changes.shape = 'any' then
-              with checked as materialized (
-                select standing.*, (select true from @.queues where id = any(changes.queues) and (is_limited or followed_until_ms is not null) limit 1) as has_any_settings, array(
+              with accepted as (
+                select ids, nextval('@.run_versions') as new_version
+                from (select array(
                   select coalesce(stored.id, nextval('@.run_ids')) * case
                     when given.if_version <> coalesce(stored.version, 0)
                       or given.needs_run and stored.id is null
@@ -4479,23 +4568,9 @@ begin
                   left join lateral (
                     select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
                   ) stored on true
-                ) as ids
-                from (
-                  select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-                    latest.is_async and latest.version > seen_runs[1] as is_async,
-                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                    required_keys is not null
-                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                  from @.run_commits latest
-                  order by latest.version desc
-                  limit 1) standing
+                ) as ids offset 0) checked
+                where 0 < all(ids)
               ),
-                accepted as (
-                  select ids, nextval('@.run_versions') as new_version
-                  from checked
-                  where calm and not absent and has_any_settings is null and 0 < all(ids)
-                ),
                 write_0 as (
                   insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
                 ),
@@ -4529,189 +4604,162 @@ begin
                     lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
                   where run.ctid = stored.row_id
                 )
-              select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-                is_awaited or exists (select from @.run_waits where mark = any(changes.marks) and abs(listener) <> me), changes.enters_lines and (changes.entries is null or exists (
-                  select from unnest(changes.entries) entry
-                  where (select (not lanes.is_grouped and entry.age < lanes.floor
-                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
-                ))
-              into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
-              from checked;
+              select new_version into written_version from accepted;
             end if;
-            if written_version is null then
-              if (is_calm and not is_absent) is not true then
-                return;
-              end if;
-              exit unordered;
-            end if;
+            exit unordered when written_version is null;
             effects.marks := effects.marks || changes.marks;
-            exit unordered when lacks_lanes;
+            exit unordered when lacks_lanes or has_settings;
             entered := entered || changes.entries;
           end if;
           if changes.commander is not null then
-            exit unordered when changes.expects_groups and is_calm;
             declare
               offer @.offer := changes.offer;
-              scope @.scope := offer.scope;
+              survey @.survey := changes.survey;
               missing int := abs(offer.runs_max);
-              blocks bigint := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
-              lane_count int;
-              needs_order bool;
-              due_lanes @.due_lane[];
+              scope @.scope;
+              blocks bigint;
+              shares @.due_lane[];
               due @.due_lane;
               due_count int;
               retry_ms float8;
-              parked_until_ms float8;
-              was_idle bool;
               is_exhausted bool;
               has_room bool;
               is_divided bool;
-              taken_runs bytea[];
-              taken_marks int[];
             begin
-              select standing.*, awake.*, (
-                select wake_ms
-                from @.lanes lane
-                where work_mark = offer.work_mark and wake_ms < 'Infinity' and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-                  and (lane.route = any(scope.routes)) = scope.has_only_routes)
-                order by wake_ms
-                limit 1
-              ), (select is_idle from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1)
-              into last_version, calm_version, is_unflushed, is_calm, is_absent,
-                lane_count, needs_order, due_lanes, due_count, retry_ms, parked_until_ms, was_idle
-              from (
-                select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-                  latest.is_async and latest.version > seen_runs[1] as is_async,
-                  seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                  and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                  required_keys is not null
-                  and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                from @.run_commits latest
-                order by latest.version desc
-                limit 1) standing, (
-                  select count(*), bool_or(count is null),
-                    array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0),
-                    coalesce(sum(count), 0), min(next_ms)
-                  from (
-                    select queue, id, rank, floor, is_waiting,
-                      case when (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-                        and (lane.route = any(scope.routes)) = scope.has_only_routes) then case
-                          when lane.is_grouped
-                            or (select is_limited or greatest(paused_until_ms, held_until_ms) > offer.now_ms from @.queues where id = lane.queue)
-                            or (select true from @.lanes other where other.queue = lane.queue and other.is_grouped limit 1)
-                            then null
-                          else cardinality(array(select true
-                            from @.live_runs
-                            where lane = lane.id and line = '' and age >= lane.floor
-                              and age < case when lane.is_waiting then offer.now else decode('ffff', 'hex') end
-                            order by age limit missing + 1))
-                        end else 0 end as count,
-                      case when (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
-                        and (lane.route = any(scope.routes)) = scope.has_only_routes) then case when lane.is_waiting then (
-                          select due_ms from @.live_runs where lane = lane.id and line = '' and age >= greatest(lane.floor, offer.now) order by age limit 1
-                        ) end end as next_ms
-                    from @.lanes lane
-                    where work_mark = offer.work_mark and wake_ms is null
-                    order by queue
-                    limit 33
-                  ) looked
-                ) awake;
-              if (is_calm and not is_absent) is not true then
-                return;
-              end if;
-              is_review := pg_sequence_last_value('@.run_versions'::regclass) % 31 = 0
-                or (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - blocks > 16 + 3 * (lane_count + due_count);
-              exit unordered when needs_order
-                or is_review
-                or lane_count > 32
-                or offer.sent_ms > floor(date_part('epoch', clock_timestamp()) * 1000) + 1000
-                or parked_until_ms is not null
-                and (parked_until_ms <= greatest(offer.now_ms, floor(date_part('epoch', clock_timestamp()) * 1000)) or @.has_future_starts(floor(date_part('epoch', clock_timestamp()) * 1000)));
-              if due_lanes is not null then
-                if cardinality(due_lanes) > 1 then
-                  is_divided := true;
-                  due_lanes := @.shares_of(due_lanes, offer.after_queue, missing);
-                  exit unordered when due_lanes is null;
-                end if;
-                if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
-                  is_met := true;
-                  queued_at := clock_timestamp();
-                  ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
-                  queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
-                end if;
-                is_sharing := true;
-                if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+              if needs_survey then
+                exit unordered when changes.expects_order or not shares_lines;
+                scope := offer.scope;
+                select standing.*, awake.*, (
+                  select wake_ms
+                  from @.lanes lane
+                  where work_mark = offer.work_mark and wake_ms < 'Infinity' and (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+                    and (lane.route = any(scope.routes)) = scope.has_only_routes)
+                  order by wake_ms
+                  limit 1
+                ), (select is_idle from @.idle_offers where work_mark = offer.work_mark and id between offer.id and offer.id order by id desc limit 1)
+                into last_version, is_calm, is_absent,
+                  survey.needs_order, survey.lanes, survey.paused_until_ms, survey.parked_until_ms, survey.is_idle
+                from (
+                  select latest.version,
+                    seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                    and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                    required_keys is not null
+                    and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+                  from @.run_commits latest
+                  order by latest.version desc
+                  limit 1) standing, (
+                    select count(*) > 32 or bool_or(is_own and (is_limited or has_groups)) is true,
+                      coalesce(array_agg((queue, id, rank, floor, is_waiting, 128)::@.due_lane) filter (where is_own), '{}'),
+                      max(paused_until_ms) filter (where is_own)
+                    from (
+                      select queue, lane.id, rank, floor, is_waiting, (lane.module = scope.module and (lane.queue = any(scope.queues)) = scope.has_only_queues
+                        and (lane.route = any(scope.routes)) = scope.has_only_routes) as is_own, is_limited,
+                        greatest(paused_until_ms, held_until_ms) as paused_until_ms,
+                        is_grouped or (select true from @.lanes other where other.queue = lane.queue and other.is_grouped limit 1) as has_groups
+                      from @.lanes lane left join @.queues settings on settings.id = lane.queue
+                      where work_mark = offer.work_mark and wake_ms is null
+                      order by queue
+                      limit 33
+                    ) listed
+                  ) awake;
+                if (is_calm and not is_absent) is not true then
                   return;
                 end if;
-                foreach due in array due_lanes loop
-                  with taken as (
-                    update @.live_runs run
-                    set state = 'running',
-                      owner = offer.worker,
-                      lane = null,
-                      line = null,
-                      age = null,
-                      is_interrupted = null,
-                      deadline_ms = null,
-                      version = (select nextval('@.run_versions')),
-                      keeps_slot = case when is_exempt then keeps_slot when key = any(null::bytea[]) then true end,
-                      claim_label = offer.label,
-                      is_marked = function_name = any(offer.marked)
-                    from (select ctid as row_id
+                new_survey := record_send(survey);
+              end if;
+              exit unordered when survey.needs_order or offer.sent_ms > floor(date_part('epoch', clock_timestamp()) * 1000) + 1000;
+              if coalesce(survey.paused_until_ms, survey.parked_until_ms) is not null then
+                exit unordered when survey.paused_until_ms > offer.now_ms
+                or survey.parked_until_ms <= greatest(offer.now_ms, floor(date_part('epoch', clock_timestamp()) * 1000))
+                or survey.parked_until_ms is not null and @.has_future_starts(floor(date_part('epoch', clock_timestamp()) * 1000));
+              end if;
+              if cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting or offer.runs_max < 0 or offer.listener is null then
+                blocks := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
+                select coalesce(array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0), '{}'),
+                  coalesce(sum(count), 0), min(next_ms)
+                into shares, due_count, retry_ms
+                from (
+                  select queue, id, rank, floor, is_waiting, case when lane.is_waiting then (
+                    select due_ms from @.live_runs where lane = lane.id and line = '' and age >= greatest(lane.floor, offer.now) order by age limit 1
+                  ) end as next_ms,
+                    cardinality(array(select true
                       from @.live_runs
-                      where lane = due.id and line = '' and age >= due.floor
-                        and age < case when due.is_waiting then offer.now else decode('ffff', 'hex') end
-                      order by age limit least(due.count, missing) for update skip locked) chosen
-                    where run.ctid = chosen.row_id
-                    returning mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
-                      run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
-                        when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
-                        else ''
-                      end)) as packed
-                  )
-                  select taken.*, is_awaited or exists (select from @.run_waits where mark = any(taken.marks) and abs(listener) <> me)
-                  into taken_runs, taken_marks, is_awaited
-                  from (select array_agg(packed) as runs, array_agg(mark) as marks from taken) taken;
-                  missing := missing - coalesce(cardinality(taken_runs), 0);
-                  effects.marks := effects.marks || taken_marks;
-                  effects.claimed := effects.claimed || taken_runs;
-                end loop;
+                      where lane = lane.id and line = '' and age >= lane.floor
+                        and age < case when lane.is_waiting then offer.now else decode('ffff', 'hex') end
+                      order by age limit missing + 1)) as count
+                  from unnest(survey.lanes) lane
+                  offset 0
+                ) counted;
+                if (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass)) - blocks
+                  > 16 + 3 * (cardinality(survey.lanes) + due_count)
+                then
+                  changes.is_review := true;
+                  exit unordered;
+                end if;
+                if cardinality(shares) > 1 then
+                  shares := @.shares_of(shares, offer.after_queue, missing);
+                  exit unordered when shares is null;
+                  is_divided := true;
+                end if;
+              end if;
+              foreach due in array coalesce(shares, survey.lanes) loop
+                with taken as (
+                  update @.live_runs run
+                  set state = 'running',
+                    owner = offer.worker,
+                    lane = null,
+                    line = null,
+                    age = null,
+                    is_interrupted = null,
+                    deadline_ms = null,
+                    version = (select nextval('@.run_versions')),
+                    keeps_slot = case when is_exempt then keeps_slot when key = any(null::bytea[]) then true end,
+                    claim_label = offer.label,
+                    is_marked = function_name = any(offer.marked)
+                  where ctid = any(array(select ctid
+                    from @.live_runs
+                    where lane = due.id and line = '' and age >= due.floor
+                      and age < case when due.is_waiting then offer.now else decode('ffff', 'hex') end
+                    order by age limit least(due.count, missing) for update skip locked))
+                  returning mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
+                    run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
+                      when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
+                      else ''
+                    end)) as packed
+                )
+                select missing - count(*), effects.claimed || array_agg(packed), effects.marks || array_agg(mark)
+                into missing, effects.claimed, effects.marks
+                from taken;
+              end loop;
+              if due_count is not null then
                 -- It has skipped the runs of other claims. Those may still fail, and another lane may have more than its share.
                 if missing > 0 and due_count + missing > abs(offer.runs_max) then
                   retry_ms := least(retry_ms, offer.now_ms + case when is_divided then 0 else 250 end);
                 end if;
+                is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
               end if;
-              is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
-              has_room := offer.others is not null and (missing > 0 or is_exhausted);
-              if (was_idle is true) <> (has_room and offer.listener is not null) then
-                if not pg_try_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int) then
-                  is_met := true;
-                  queued_at := clock_timestamp();
-                  ignored := pg_advisory_xact_lock_shared(1128354378, '@.kv'::regclass::oid::int);
-                  queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
-                end if;
-                is_sharing := true;
-                if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
-                  return;
-                end if;
+              has_room := offer.others is not null and (missing > 0 or is_exhausted is true);
+              if (survey.is_idle is true) <> (has_room and offer.listener is not null) then
+                effects := @.note_offer(effects, offer, survey.is_idle is not true, due.queue);
+                survey.is_idle := survey.is_idle is not true;
+                new_survey := record_send(survey);
                 if has_room then
-                  idled := idled || (offer.id, offer.work_mark, least(retry_ms, parked_until_ms, 'Infinity'))::@.idled_offer;
+                  idled := idled || (offer.id, offer.work_mark, least(retry_ms, survey.parked_until_ms, 'Infinity'))::@.idled_offer;
                 end if;
-                effects := @.note_offer(effects, offer, was_idle is not true, due.queue);
               end if;
-              effects.answer := float8send(last_version) || float8send(least(retry_ms, parked_until_ms, 'Infinity'))
-                || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
-                || int4send(is_exhausted::int + 0);
+              effects.answer := float8send(coalesce(last_version, seen_runs[1])) || float8send(coalesce(least(retry_ms, survey.parked_until_ms), 'Infinity'))
+              || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
+              || int4send((is_exhausted is true)::int + 4);
               if entered is not null and has_room then
-                entered := (select array_agg(entry) from unnest(entered) entry where not (entry.module = scope.module and (entry.queue = any(scope.queues)) = scope.has_only_queues
-                  and (entry.route = any(scope.routes)) = scope.has_only_routes));
+                entered := (select array_agg(entry) from unnest(entered) entry where not (entry.module = (offer.scope).module and (entry.queue = any((offer.scope).queues)) = (offer.scope).has_only_queues
+                  and (entry.route = any((offer.scope).routes)) = (offer.scope).has_only_routes));
               end if;
             end;
           end if;
-          round_answers := coalesce(round_answers, '') || @.sized(array_send(failed)) || @.num(written_version) || @.sized(effects.answer);
+          round_answers := round_answers || record_send(row(failed, written_version, effects.answer, new_survey));
           exit round;
         end;
-        if is_sharing is null then
+        if not shares_lines then
           if not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
             is_met := true;
             queued_at := clock_timestamp();
@@ -4723,35 +4771,52 @@ begin
         end if;
         is_ordered := true;
         effects.version := pg_sequence_last_value('@.run_versions'::regclass);
+        ignored := nextval('@.survey_stamp');
         if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
           perform set_config('cardumen.expects_dead_rows', 'on', true);
         end if;
-        if lacks_lanes and written_version is not null then
+        if written_version is not null and (lacks_lanes or moves is not null) then
           effects.version := nextval('@.run_versions');
-          declare
-            entering @.live_runs;
-            lane @.lanes;
-            entered_age bytea;
-            woken @.lanes[];
-          begin
-            foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
-              continue when entering.lane is null;
-              -- The first of a series of starts has prepared the lane for the younger ones.
-              if (entering.lane = lane.id and entering.age >= entered_age) is not true then
-                lane := @.enter_lane(entering, effects.version);
-                entered_age := entering.age;
-              end if;
-              woken := woken || lane;
-              if lane.is_grouped then
-                if @.enter_line(entering, lane, effects.version) then
-                  null;
+          if lacks_lanes then
+            declare
+              puts @.live_runs[] := changes.started || changes.changed;
+              entering @.live_runs;
+              lane @.lanes;
+              entered_age bytea;
+              woken @.lanes[];
+              grouped_lanes @.lanes[];
+              grouped_ids bytea[];
+              new_heads bytea[];
+              of_group bytea;
+            begin
+              foreach entering in array coalesce(puts, '{}') loop
+                continue when entering.lane is null;
+                -- The first of a series of starts has prepared the lane for the younger ones.
+                if (entering.lane = lane.id and entering.age >= entered_age) is not true then
+                  lane := @.enter_lane(entering, effects.version);
+                  entered_age := entering.age;
+                  if lane.is_grouped and lane.id = any(grouped_ids) is not true then
+                    grouped_ids := grouped_ids || lane.id;
+                    grouped_lanes := grouped_lanes || lane;
+                  end if;
                 end if;
-              end if;
-            end loop;
-            effects.woken := effects.woken || woken;
-          end;
-          if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
-            perform @.enrol_puts(effects, changes.started || changes.changed);
+                woken := woken || lane;
+              end loop;
+              effects.woken := effects.woken || woken;
+              foreach lane in array coalesce(grouped_lanes, '{}') loop
+                new_heads := @.enter_lines(puts, lane, effects.version);
+                continue when has_settings is not true;
+                foreach of_group in array new_heads loop
+                  moves := moves || (lane.queue, of_group, 0, 0, 0, false)::@.move;
+                end loop;
+              end loop;
+            end;
+            if (pg_sequence_last_value('@.rosters_began'::regclass) > 0) then
+              perform @.enrol_puts(effects, changes.started || changes.changed);
+            end if;
+          end if;
+          if moves is not null then
+            effects := @.waking(effects, @.apply_moves(moves, effects.version, floor(date_part('epoch', clock_timestamp()) * 1000)));
           end if;
         end if;
       end if;
@@ -4763,77 +4828,79 @@ begin
       end if;
       if changes.commander is not null and changes.commander = any(failed) is not true then
         effects := case
-          when changes.command is null then @.claim(effects, changes.offer, is_review is true)
+          when changes.command is null then @.claim(effects, changes.offer, changes.is_review is true)
           else @.run_command(effects, changes.command::jsonb)
         end;
       end if;
-      round_answers := coalesce(round_answers, '') || @.sized(array_send(failed)) || @.num(written_version) || @.sized(effects.answer);
+      round_answers := round_answers || record_send(row(failed, written_version, effects.answer, new_survey));
     end;
   end loop;
-  if pg_current_xact_id_if_assigned() is null then
-    if is_ordered then
-      select latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-        latest.is_async and latest.version > seen_runs[1] as is_async
-      into last_version, calm_version, is_unflushed
+  is_awaited := exists (select from @.run_waits where mark = any(effects.marks) and abs(listener) <> me);
+  if pg_current_xact_id_if_assigned() is null or is_ordered or is_awaited or effects.woken is not null or (is_met or is_busy and (is_ordered or shares_lines) or current_setting('synchronous_standby_names') <> '') is true then
+    if pg_current_xact_id_if_assigned() is null then
+      select latest.version, latest.is_async and latest.version > seen_runs[1]
+      into last_version, is_unflushed
       from @.run_commits latest
       order by latest.version desc
       limit 1;
-    end if;
-    is_async := is_unflushed or is_absent or current_setting('synchronous_standby_names') <> '';
-  else
-    is_async := (is_met or is_busy and (is_ordered or is_sharing) or current_setting('synchronous_standby_names') <> '') is true;
-    if is_async or is_ordered or is_awaited then
-      ignored := pg_advisory_xact_lock(1128354377, '@.kv'::regclass::oid::int);
-      -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
-      ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
-      if is_ordered or is_awaited then
-        perform from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me limit 1;
-        if found then
-          perform case
-            when pg_notification_queue_usage() < 0.5
-              then pg_notify('cardumen_' || listener, concat_ws(',', ticket, case when length(news) < 7900 then news end))
-          end
-          from (
-            select listener, string_agg(mark::text, ',') as news
-            from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me
-            group by listener
-          ) grouped;
-          is_async := true;
-        end if;
-      end if;
-      if is_ordered then
-        if effects.woken is not null then
-          declare
-            lane @.lanes;
-            entry @.lane_entry;
-          begin
-            foreach lane in array effects.woken loop
-              if (lane.queue, lane.module, lane.route) = (entry.queue, entry.module, entry.route) then
-                entry.count := entry.count + 1;
-                entered[cardinality(entered)] := entry;
-              else
-                entry := (lane.work_mark, lane.module, lane.queue, lane.route, 1, null, null, null)::@.lane_entry;
-                entered := entered || entry;
-              end if;
-            end loop;
-            effects.woken := null;
-          end;
-        end if;
-        if entered is not null then
-          wakes := @.wake_workers(entered, null, me, wake_turn, ticket::text);
-          entered := null;
-        end if;
-        is_async := (is_async or wakes.has_notified or cardinality(effects.marks) > 5) is true;
-      end if;
-      insert into @.run_commits (version, calm_since, is_async, marks) values (ticket, calm_version, is_async, effects.marks);
-      last_version := ticket;
+      is_async := is_unflushed or is_absent or current_setting('synchronous_standby_names') <> '';
+      stamp := case when needs_survey is null then stamp end;
     else
-      ticket := @.take_ticket();
+      is_async := (is_met or is_busy and (is_ordered or shares_lines) or current_setting('synchronous_standby_names') <> '') is true;
+      if is_async or is_ordered or is_awaited then
+        ignored := pg_advisory_xact_lock(1128354377, '@.kv'::regclass::oid::int);
+        -- Until the gap is committed, "last_ticket" must show which commits have survived a restart.
+        ticket := case when has_restarted then nextval('@.run_versions') else @.take_ticket() end;
+        if is_awaited then
+          perform from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me limit 1;
+          if found then
+            perform case
+              when pg_notification_queue_usage() < 0.5
+                then pg_notify('cardumen_' || listener, concat_ws(',', ticket, case when length(news) < 7900 then news end))
+            end
+            from (
+              select listener, string_agg(mark::text, ',') as news
+              from @.run_waits where mark = any(effects.marks) and listener > 0 and listener <> me
+              group by listener
+            ) grouped;
+            is_async := true;
+          end if;
+        end if;
+        if is_ordered then
+          if effects.woken is not null then
+            declare
+              lane @.lanes;
+              entry @.lane_entry;
+            begin
+              foreach lane in array effects.woken loop
+                if (lane.queue, lane.module, lane.route) = (entry.queue, entry.module, entry.route) then
+                  entry.count := entry.count + 1;
+                  entered[cardinality(entered)] := entry;
+                else
+                  entry := (lane.work_mark, lane.module, lane.queue, lane.route, 1, null, null, null)::@.lane_entry;
+                  entered := entered || entry;
+                end if;
+              end loop;
+              effects.woken := null;
+            end;
+          end if;
+          if entered is not null then
+            woken_offers := @.wake_workers(entered, me, wake_turn, ticket::text);
+            entered := null;
+          end if;
+          is_async := (is_async or 0 < any(woken_offers) or cardinality(effects.marks) > 5) is true;
+        end if;
+        insert into @.run_commits (version, calm_since, is_async, marks)
+        select ticket, coalesce(latest.calm_since, latest.version), is_async, effects.marks
+        from (select version, calm_since from @.run_commits order by version desc limit 1) latest;
+        last_version := ticket;
+      else
+        ticket := @.take_ticket();
+      end if;
     end if;
-  end if;
-  if is_async or attempt > 0 or effects.woken is not null then
     if attempt > 0 then
       update @.run_commits set calm_since = version + 1 where version = (select version from @.run_commits order by version desc limit 1);
+      ignored := nextval('@.survey_stamp');
     end if;
     if effects.woken is not null then
       declare
@@ -4857,15 +4924,19 @@ begin
     if is_async then
       ignored := set_config('synchronous_commit', 'off', true);
     end if;
+    stamp := case when is_ordered is null then stamp end;
+  else
+    ticket := @.take_ticket();
   end if;
-  answer := record_send(row(current_setting('synchronous_standby_names') <> '', last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed, round_answers, queued_ms, has_settings))
-  || coalesce(record_send(wakes), '');
+  answer := record_send(row(current_setting('synchronous_standby_names') <> '', last_version, ticket, pg_current_xact_id_if_assigned()::text::bigint, effects.marks, effects.claimed,
+    woken_offers, round_answers, queued_ms, has_settings, is_awaited, stamp));
 end $$;
 
 -- This runs with the session's "search_path", so every name needs its schema.
 create procedure @.write_runs(
   system_id text, seen bigint, me bigint, number bigint, attempt int, seen_runs bigint[], wake_turn bigint,
-  run_rounds @.request_round[], required_keys bytea[], locked_runs int[], expects_order bool, is_busy bool, inout answer bytea) language plpgsql as $$
+  run_rounds @.request_round[], required_keys bytea[], locked_runs int[], stamp bigint, shares_lines bool,
+  expects_order bool, is_busy bool, inout answer bytea) language plpgsql as $$
 declare
   applied pg_catalog.record;
   ignored pg_catalog.text;
@@ -4879,21 +4950,24 @@ begin
     end if;
     applied := @.apply_runs(
       system_id, seen, me, number, attempt, seen_runs, wake_turn,
-      run_rounds, required_keys, locked_runs, expects_order, is_busy);
+      run_rounds, required_keys, locked_runs, stamp, shares_lines,
+      expects_order, is_busy);
     answer := applied.answer;
     exit when answer is not null;
     rollback;
     -- It begins again as an ordered request, and if it was one, alone.
     locked_runs := case when not expects_order then locked_runs end;
     expects_order := true;
+    stamp := null;
   end loop;
   commit;
   -- NOTIFY holds a lock of the whole server until its commit ends, so this transaction waits for no disk.
   if applied.entered is not null or applied.idled is not null then
-    ignored := pg_catalog.set_config('synchronous_commit', 'off', true);
-    answer := pg_catalog.byteacat(
-      answer, pg_catalog.record_send(@.wake_workers(applied.entered, applied.idled, me, wake_turn, 'Infinity'))
-    );
+    answer := pg_catalog.byteacat(answer, pg_catalog.record_send(row(
+      case when applied.idled is not null then @.missed_offers(applied.idled) end,
+      case when applied.entered is not null then @.wake_workers(applied.entered, me, wake_turn, 'Infinity') end,
+      pg_catalog.set_config('synchronous_commit', 'off', true)
+    )));
     commit;
   end if;
   if applied.is_async then
@@ -5044,6 +5118,7 @@ end $$;
 create function @.transfer_step(expected text, next text, reason text) returns bool language plpgsql as $$
 begin
   perform pg_advisory_xact_lock(1128354372, '@.kv'::regclass::oid::int);
+  perform nextval('@.survey_stamp');
   update @.system set transfer = next, closed = reason where transfer is not distinct from expected;
   return found;
 end $$;

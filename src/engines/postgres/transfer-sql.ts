@@ -1,5 +1,6 @@
 /** The procedures behind `postgres-transfer.ts`. Each is one transaction, and does nothing when it is repeated. */
 import { carriedMarkKey, carriedPrefix } from '../../platform/staging.ts'
+import { newStampSql } from './runs/tables-sql.ts'
 import { commitLock } from './system/commit-order-sql.ts'
 import { withLoginPath } from './system/settings-sql.ts'
 
@@ -39,6 +40,7 @@ end $$;
 create function @.transfer_step(expected text, next text, reason text) returns bool language plpgsql as $$
 begin
   perform pg_advisory_xact_lock(${commitLock});
+  perform ${newStampSql};
   update @.system set transfer = next, closed = reason where transfer is not distinct from expected;
   return found;
 end $$;

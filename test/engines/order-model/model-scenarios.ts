@@ -33,6 +33,10 @@ const sends =
   (round: Put | Claim, request?: Partial<Request>): Role =>
   (actor) =>
     writeRuns(actor, { rounds: [round], ...request })
+const sendsInTurn = (...rounds: (Put | Claim)[]): Role =>
+  function* (actor) {
+    for (const round of rounds) yield* writeRuns(actor, { rounds: [round] })
+  }
 const fence: Role = (actor) => writeRuns(actor, { rounds: [], isFence: true })
 const listener: Role = (actor) => work(actor, { isListener: true })
 const poller: Role = (actor) => work(actor, {})
@@ -41,6 +45,11 @@ const reads: Role = (actor) => read(actor, 1)
 const awaitsEnd: Role = (actor) => awaitRun(actor, 'end', 1)
 const parked: Tables = { lanes: { 0: { floor: 0, isParked: true } } }
 const twoRunning = { 1: 'running', 2: 'running' } as const
+
+function* listensTwice(actor: Actor): Script {
+  yield* listener(actor)
+  yield* listener(actor)
+}
 
 function* claimAndRelease(actor: Actor): Script {
   const claimed = (yield* writeRuns(actor, { rounds: [claim] }))?.claimed
@@ -60,6 +69,24 @@ export const scenarios = {
   'a start beside a review that parks the lane': { roles: { A: sends(start(1)), B: reviewer } },
   'a start beside a review that raises the floor': { runs: { 2: 'ready' }, roles: { A: sends(start(1)), B: reviewer } },
   'two starts in a parked lane': { tables: parked, roles: { A: sends(start(1)), B: sends(start(2)) } },
+  'two starts beside a review': {
+    roles: { A: sendsInTurn(start(1), start(2)), B: reviewer, C: sends(claim) },
+    isLarge: true,
+  },
+  'a start below the floor, after one above it': {
+    tables: { lanes: { 0: { floor: 2, isParked: false } } },
+    roles: { A: sendsInTurn(start(2), start(1)) },
+  },
+  'a listener that claims twice, and a start': {
+    runs: { 1: 'ready' },
+    tables: { offers: { 1: true } },
+    roles: { A: sends(start(2)), B: listensTwice },
+  },
+  'a listener that claims twice, a start and a review': {
+    runs: { 1: 'ready' },
+    roles: { A: sends(start(2)), B: listensTwice, C: sends({ kind: 'claim', needsOrder: 'review' }) },
+    isLarge: true,
+  },
   'a start and a listener': { roles: { A: sends(start(1)), B: listener } },
   'an ordered start and a listener': { tables: parked, roles: { A: sends(start(1)), B: listener } },
   'a start and a worker that polls': { roles: { A: sends(start(1)), B: poller } },
@@ -91,6 +118,16 @@ export const scenarios = {
   'a lost answer': {
     runs: { 1: 'running' },
     roles: { 'A request': sends(end(1), { fails: 'before its answer' }), 'A fence': fence },
+  },
+  'a lost answer after a survey': {
+    runs: twoRunning,
+    roles: {
+      *'A request'(actor) {
+        yield* writeRuns(actor, { rounds: [end(1)] })
+        yield* writeRuns(actor, { rounds: [end(2)], fails: 'before its answer' })
+      },
+      'A fence': fence,
+    },
   },
   'a lost answer, and a waiter in the same process': {
     runs: { 1: 'running' },

@@ -1,6 +1,6 @@
 /** The state of the model, what its processes share, and the checks that hold in every scenario. */
 import { check, perform, type Steps } from './interleavings.ts'
-import { type Locks, type LogRow, type Server, Session } from './modelled-server.ts'
+import { type Lane, type Locks, type LogRow, type Server, Session } from './modelled-server.ts'
 import type { Safeguard } from './safeguards.ts'
 
 /** The parameter `seen_runs`. */
@@ -44,6 +44,15 @@ export interface Actor {
   /** Unless this is set, a ticket is stored in one step. Its race is a known limit, which would hide other violations. */
   readonly splitsTickets: boolean
   seen: Seen
+  known?: Known | undefined
+}
+
+/** `KnownSurveys`. */
+export interface Known {
+  readonly stamp: number
+  /** The least key for which the lane was open. */
+  readonly openFrom?: number | undefined
+  readonly ofOffer?: { readonly lane: Lane; readonly isIdle: boolean } | undefined
 }
 
 export type Script<Result = void> = Steps<World, Result>
@@ -79,9 +88,15 @@ export function latestRecord(session: Session): LogRow {
   return Object.values(session.select('log')).at(-1) as LogRow
 }
 
+export function laneOf(session: Session): Lane {
+  return session.select('lanes')[0] ?? { floor: 0, isParked: false }
+}
+
 /** The ready runs that a claim finds, oldest first. */
-export function dueRuns(session: Session): { key: number; version: number }[] {
-  const { floor = 0, isParked = false } = session.select('lanes')[0] ?? {}
+export function dueRuns(
+  session: Session,
+  { floor, isParked }: Lane = laneOf(session),
+): { key: number; version: number }[] {
   return Object.entries(session.select('runs'))
     .filter(([key, { state }]) => state === 'ready' && !isParked && Number(key) >= floor)
     .map(([key, { version }]) => ({ key: Number(key), version }))

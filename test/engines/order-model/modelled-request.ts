@@ -11,6 +11,8 @@ import {
   commitChecked,
   dueRuns,
   isRefused,
+  type Known,
+  laneOf,
   latestRecord,
   type Script,
   show,
@@ -18,7 +20,7 @@ import {
   wake,
   type World,
 } from './model-world.ts'
-import { type Locks, type Run, Session } from './modelled-server.ts'
+import { type Lane, type Locks, type Run, Session } from './modelled-server.ts'
 
 export interface Put {
   readonly kind: 'put'
@@ -60,25 +62,19 @@ class Call {
   readonly refusers: number[] = []
   isOrdered = false
   isSharing = false
-  isAwaited = false
-  isUnflushed = false
+  needsSurvey = true
+  /** What the client will know if the request stays unordered. */
+  known: Known | undefined
   hasRestarted = false
   hasWritten = false
   hasEntered = false
   hasIdled = false
   lastVersion = 0
-  calmVersion = 0
   ticket: number | undefined
-
-  take({ lastVersion, calmVersion, isUnflushed }: Standing): void {
-    Object.assign(this, { lastVersion, calmVersion, isUnflushed })
-  }
 }
 
 interface Standing {
   readonly lastVersion: number
-  readonly calmVersion: number
-  readonly isUnflushed: boolean
   readonly isCalm: boolean
 }
 
@@ -93,7 +89,10 @@ export const rowLock = (key: number): Locks => ({ [`row ${key}`]: 'exclusive' })
 
 /** Returns nothing if the request fails or is refused. */
 export function* writeRuns(actor: Actor, request: Request): Script<Answer | undefined> {
-  const modes: Mode[] = request.isFence ? ['alone'] : ['unordered', 'ordered', 'alone']
+  const [first] = request.rounds
+  let modes: Mode[] = ['unordered', 'ordered', 'alone']
+  if (first?.kind === 'claim' && first.needsOrder !== undefined) modes = ['ordered', 'alone']
+  if (request.isFence) modes = ['alone']
   for (const mode of modes) {
     const call = new Call()
     const outcome = yield* applyRuns(actor, request, call, mode)
@@ -114,7 +113,7 @@ function* applyRuns(actor: Actor, request: Request, call: Call, mode: Mode): Scr
     call.isOrdered = true
     const outcome = yield* checkStanding(actor, request, call, mode)
     if (outcome !== 'done') return outcome
-  }
+  } else yield* readStamp(actor, request, call)
   if (!actor.has('ticket after the write')) call.ticket = yield* drawTicket(actor)
   for (const round of request.rounds) {
     if (!call.isOrdered) {
@@ -123,7 +122,6 @@ function* applyRuns(actor: Actor, request: Request, call: Call, mode: Mode): Scr
         : claimUnordered(actor, round, call)
       if (outcome === 'done') continue
       if (outcome === 'restart' || !(yield* becomeOrdered(actor, call))) return 'restart'
-      call.isUnflushed ||= round.kind === 'put' || actor.has('flush after becoming ordered')
       if (outcome === 'lacks lanes') {
         yield* statement(actor, 'opens the lane', {}, (session) => enterLane(session, (round as Put).key))
         call.hasEntered = true
@@ -135,12 +133,36 @@ function* applyRuns(actor: Actor, request: Request, call: Call, mode: Mode): Scr
   return 'done'
 }
 
+function changeStamp({ has }: Actor, { server }: Session): void {
+  if (has('ordered request changes the stamp')) server.stamp++
+}
+
+/** `stampFor` in `known-surveys.ts`. */
+function isKnown({ known, has }: Actor, round: Put | Claim): boolean {
+  if (round.kind === 'claim') return round.needsOrder === undefined && known?.ofOffer !== undefined
+  if (round.state !== 'ready') return round.isFollowed !== true
+  return known?.openFrom !== undefined && (known.openFrom <= round.key || !has('survey of an older run'))
+}
+
+/** The last part of `takeFirstLocks`. */
+function* readStamp(actor: Actor, { rounds }: Request, call: Call): Script {
+  const { has, known, seen } = actor
+  call.isSharing = rounds.some((round) =>
+    round.kind === 'put'
+      ? round.state === 'ready' && has('start shares the lines')
+      : round.needsOrder === undefined && has('idle offer shares the lines'),
+  )
+  const locks = call.isSharing && has('stamp is read under the lock') ? sharedLines : {}
+  const stamp = yield* statement(actor, 'reads the stamp', locks, ({ server }) => server.stamp)
+  call.needsSurvey = known?.stamp !== stamp || !rounds.every((round) => isKnown(actor, round))
+  call.known = known?.stamp === stamp ? known : { stamp }
+  call.lastVersion = seen.record
+}
+
 function standingOf({ seen }: Actor, session: Session): Standing {
-  const { version, calmSince, isAsync } = latestRecord(session)
+  const { version, calmSince } = latestRecord(session)
   return {
     lastVersion: version,
-    calmVersion: calmSince,
-    isUnflushed: isAsync && version > seen.record,
     isCalm: calmSince <= seen.record && seen.record <= version && !hasRestarted(session),
   }
 }
@@ -160,9 +182,10 @@ function* checkStanding(actor: Actor, { isFence }: Request, call: Call, mode: Mo
       const isOvertaken = !isFence && actor.client in session.select('fences')
       if (isRefused(actor, session, world) || isOvertaken) outcome = 'refused'
     }
+    if (outcome === 'done') changeStamp(actor, session)
     return { outcome, isFirst, ...standingOf(actor, session) }
   })
-  call.take(found)
+  call.lastVersion = found.lastVersion
   call.hasRestarted = found.isFirst
   call.hasWritten = found.isFirst || isFence === true
   return found.outcome
@@ -179,9 +202,11 @@ function skipVersions({ has }: Actor, session: Session): void {
 
 function* becomeOrdered(actor: Actor, call: Call): Script<boolean> {
   const waits = !call.isSharing || !actor.has('upgrade without waiting')
-  call.isOrdered = yield* statement(actor, "asks for the lines' lock", waits ? exclusiveLines : {}, (session) =>
-    session.tryLock(exclusiveLines),
-  )
+  call.isOrdered = yield* statement(actor, "asks for the lines' lock", waits ? exclusiveLines : {}, (session) => {
+    const isLocked = session.tryLock(exclusiveLines)
+    if (isLocked) changeStamp(actor, session)
+    return isLocked
+  })
   return call.isOrdered
 }
 
@@ -218,32 +243,32 @@ function enterLane(session: Session, key: number): void {
 function* writeUnordered(actor: Actor, put: Put, call: Call): Script<Outcome | 'lacks lanes'> {
   const { has } = actor
   const entersLane = put.state === 'ready'
-  call.isSharing ||= entersLane && has('start shares the lines')
-  const found = yield* statement(actor, `writes run ${put.key}`, call.isSharing ? sharedLines : {}, (session) => {
-    const standing = standingOf(actor, session)
-    const stored = session.select('runs')[put.key]
-    const isAccounted =
-      (stored !== undefined && stored.state !== 'running' && has('write of a ready run is ordered')) ||
-      (put.isFollowed === true && has('ending is ordered'))
-    const isAccepted = standing.isCalm && (stored?.version ?? 0) === put.ifVersion && !isAccounted
-    if (isAccepted) writeRun(session, put)
-    return {
-      ...standing,
-      isAccepted,
-      isBlocked: isAccepted && !session.tryLock(rowLock(put.key)),
-      isAwaited: isAwaited(actor, session, marksOf(put)),
+  const locks = call.isSharing ? sharedLines : {}
+  let lacksLanes = false
+  if (call.needsSurvey) {
+    const survey = yield* statement(actor, 'surveys its write', locks, (session) => ({
+      ...standingOf(actor, session),
       lacksLanes: entersLane && has('start checks the lane') && mustOpenLane(session, put.key),
-    }
+    }))
+    call.lastVersion = survey.lastVersion
+    if (!survey.isCalm) return 'restart'
+    if (put.isFollowed === true && has('ending is ordered')) return 'needs order'
+    lacksLanes = survey.lacksLanes
+  }
+  const found = yield* statement(actor, `writes run ${put.key}`, locks, (session) => {
+    const stored = session.select('runs')[put.key]
+    const isAccounted = stored !== undefined && stored.state !== 'running' && has('write of a ready run is ordered')
+    const isAccepted = (stored?.version ?? 0) === put.ifVersion && !isAccounted
+    if (isAccepted) writeRun(session, put)
+    return { isAccepted, isBlocked: isAccepted && !session.tryLock(rowLock(put.key)) }
   })
   if (found.isBlocked) yield* statement(actor, 'gets the row', rowLock(put.key), () => {})
-  call.take(found)
-  if (!found.isCalm) return 'restart'
-  if (!found.isAccepted) return 'needs order'
+  if (!found.isAccepted) return put.state === 'done' ? 'restart' : 'needs order'
   call.hasWritten = true
-  call.isAwaited ||= found.isAwaited
   call.marks.push(...marksOf(put))
-  if (found.lacksLanes) return 'lacks lanes'
+  if (lacksLanes) return 'lacks lanes'
   call.hasEntered ||= entersLane
+  if (entersLane) call.known &&= { ...call.known, openFrom: Math.min(put.key, call.known.openFrom ?? put.key) }
   return 'done'
 }
 
@@ -266,38 +291,50 @@ function* changeRuns(actor: Actor, put: Put, call: Call): Script {
 
 function* claimUnordered(actor: Actor, claim: Claim, call: Call): Script<Outcome> {
   const { has, client } = actor
-  const look = yield* statement(actor, 'looks at the lanes', {}, (session) => ({
-    ...standingOf(actor, session),
-    hasDueRuns: dueRuns(session).length > 0,
-    wasIdle: session.select('offers')[client] === true,
-    earlyVersion: has('version after the snapshot') ? undefined : session.nextVersion(),
-  }))
-  call.take(look)
-  if (!look.isCalm) return 'restart'
   if (claim.needsOrder !== undefined) return 'needs order'
-  const claimed = look.hasDueRuns ? yield* takeRun(actor, call, look.earlyVersion) : undefined
-  Object.assign(call.answer, { claimed, claimedVersion: look.lastVersion, hasSkipped: look.hasDueRuns && !claimed })
+  let survey = call.known?.ofOffer
+  if (call.needsSurvey || survey === undefined) {
+    const found = yield* statement(actor, 'surveys the lanes', {}, (session) => ({
+      ...standingOf(actor, session),
+      lane: laneOf(session),
+      isIdle: session.select('offers')[client] === true,
+    }))
+    call.lastVersion = found.lastVersion
+    if (!found.isCalm) return 'restart'
+    survey = { lane: found.lane, isIdle: found.isIdle }
+  }
+  const { lane, isIdle: wasIdle } = survey
+  const earlyVersion = has('version after the snapshot') ? undefined : yield* drawTicket(actor)
+  // A listener does not count.
+  const hasDueRuns =
+    claim.isListener === true ||
+    (yield* statement(actor, 'counts the due runs', {}, (session) => dueRuns(session, lane).length > 0))
+  const claimed = hasDueRuns ? yield* takeRun(actor, call, lane, earlyVersion) : undefined
+  const hasSkipped = claim.isListener !== true && hasDueRuns && !claimed
+  Object.assign(call.answer, { claimed, claimedVersion: call.lastVersion, hasSkipped })
   const isIdle = claimed === undefined && claim.isListener === true
-  if (isIdle !== look.wasIdle) {
+  if (isIdle !== wasIdle) {
     call.isSharing ||= has('idle offer shares the lines')
     const label = isIdle ? 'becomes idle' : 'becomes busy'
-    yield* statement(actor, label, call.isSharing ? sharedLines : {}, (session) =>
+    yield* statement(actor, label, has('idle offer shares the lines') ? sharedLines : {}, (session) =>
       session.write('offers', client, isIdle),
     )
     call.hasWritten = true
     call.hasIdled = isIdle
     call.hasEntered ||= !isIdle && has('busy worker wakes another')
   }
+  call.known &&= { ...call.known, ofOffer: { lane, isIdle: has('client learns that it is idle') ? isIdle : wasIdle } }
   if (claimed === undefined) call.hasEntered = false
   return 'done'
 }
 
 /** `for update skip locked`. A row that has changed since the snapshot is not taken, but stays locked. */
-function* takeRun(actor: Actor, call: Call, earlyVersion: number | undefined): Script<Answer['claimed']> {
-  call.isSharing = true
-  const candidates = yield* statement(actor, 'takes the snapshot of its claim', sharedLines, (session) =>
-    dueRuns(session).map((run) => ({ ...run, isAwaited: isAwaited(actor, session, [`change ${run.key}`]) })),
+function* takeRun(actor: Actor, call: Call, lane: Lane, earlyVersion: number | undefined): Script<Answer['claimed']> {
+  const locks = call.isSharing ? sharedLines : {}
+  const candidates = yield* statement(actor, 'takes the snapshot of its claim', locks, (session) =>
+    dueRuns(session, lane),
   )
+  if (candidates.length === 0) return undefined
   const taken = yield* statement(actor, 'locks and takes a run', {}, (session) => {
     for (const candidate of candidates) {
       const { key } = candidate
@@ -307,13 +344,12 @@ function* takeRun(actor: Actor, call: Call, earlyVersion: number | undefined): S
       if (version !== candidate.version) continue
       const newVersion = earlyVersion ?? session.nextVersion()
       putRun(session, key, 'running', newVersion)
-      return { ...candidate, version: newVersion }
+      return { key, version: newVersion }
     }
     return undefined
   })
   if (taken === undefined) return undefined
   call.hasWritten = true
-  call.isAwaited ||= taken.isAwaited
   call.marks.push(`change ${taken.key}`)
   return taken
 }
@@ -361,18 +397,26 @@ function firstIdleOffer(session: Session): number | undefined {
 /** `prepareCommit`, `recordRuns`, and the rest of `write_runs`. Returns whether the answer arrives. */
 function* commit(actor: Actor, request: Request, call: Call): Script<boolean> {
   const { has, client, mayRecover } = actor
-  let isAsync = call.hasWritten ? request.isContended === true : call.isUnflushed
+  const found = yield* statement(actor, 'looks for waits, and at the log', {}, (session) => {
+    if (call.hasWritten) return { isAwaited: isAwaited(actor, session, call.marks) }
+    const { version, isAsync } = latestRecord(session)
+    return { version, isUnflushed: isAsync && version > actor.seen.record && has('refused writer flushes') }
+  })
+  call.lastVersion = found.version ?? call.lastVersion
+  let isAsync = call.hasWritten ? request.isContended === true : found.isUnflushed === true
   let notified: number | undefined
   const isRecorded =
     call.hasWritten &&
-    (call.isOrdered || (call.isAwaited && has('awaited commit is recorded')) || (isAsync && has('async is recorded')))
+    (call.isOrdered ||
+      (found.isAwaited === true && has('awaited commit is recorded')) ||
+      (isAsync && has('async is recorded')))
   if (isRecorded) {
     const locks: Locks = has('log lock') ? { log: 'exclusive' } : {}
     const record = yield* statement(actor, 'records its commit', locks, (session) => {
       const version = call.ticket ?? session.nextVersion()
       const woken = call.isOrdered && call.hasEntered ? firstIdleOffer(session) : undefined
       const notifies = isAwaited(actor, session, call.marks) || (woken ?? client) !== client
-      const calmSince = request.isFence && has('fence ends the calm') ? version + 1 : call.calmVersion
+      const calmSince = request.isFence && has('fence ends the calm') ? version + 1 : latestRecord(session).calmSince
       const row = { version, calmSince, isAsync: isAsync || notifies, marks: call.marks }
       session.write('log', version, row)
       if (request.isFence) session.write('fences', client, 1)
@@ -424,6 +468,7 @@ function* wakeWorkers(actor: Actor, call: Call): Script {
 function* receiveAnswer(actor: Actor, { isFence }: Request, call: Call, xid: number | undefined): Script {
   const { has, seen } = actor
   const record = Math.max(seen.record, call.lastVersion)
+  actor.known = call.isOrdered || (call.needsSurvey && !call.hasWritten) ? undefined : call.known
   actor.seen = { record, version: Math.max(seen.version, record, call.ticket ?? 0), xid: xid ?? seen.xid }
   yield* perform({
     label: 'gets its answer',

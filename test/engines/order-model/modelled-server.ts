@@ -21,11 +21,16 @@ export interface LogRow {
   readonly marks: readonly string[]
 }
 
+export interface Lane {
+  readonly floor: number
+  readonly isParked: boolean
+}
+
 /** A row of each table. The key of a run is also its age. */
 interface Rows {
   runs: Run
   /** There is one lane, with the key 0. */
-  lanes: { readonly floor: number; readonly isParked: boolean }
+  lanes: Lane
   log: LogRow
   /** Whether the client's offer is idle. */
   offers: boolean
@@ -64,6 +69,8 @@ export interface Server {
   /** `nextval` writes no WAL up to this version. */
   loggedVersions: number
   lastTicket: number
+  /** A recovery gives it a value that it has never had. */
+  stamp: number
   /** Unset unless a recovery is still to come. Most scenarios have none, and far fewer states without it. */
   wal?: { records: WalRecord[]; flushed: number; readonly base: Tables } | undefined
   /** Transactions get distinct ids only if this is set. */
@@ -81,6 +88,7 @@ export function newServer(tables: Tables, mayRecover: boolean): Server {
     lastDrawn: 1,
     loggedVersions: 1,
     lastTicket: 0,
+    stamp: 0,
     ...(mayRecover && { wal: { records: [], flushed: 0, base: tables }, nextXid: 1 }),
     committedXids: { 0: true },
     hasRecovered: false,
@@ -89,7 +97,7 @@ export function newServer(tables: Tables, mayRecover: boolean): Server {
 
 /** The server after a crash or a failover that has kept so many records. It reuses the transaction ids above theirs. */
 export function recovered({ wal }: Server, kept: number): Server {
-  const server = { ...newServer(wal?.base ?? {}, false), nextXid: 1, hasRecovered: true }
+  const server = { ...newServer(wal?.base ?? {}, false), nextXid: 1, hasRecovered: true, stamp: -1_000 }
   for (const { xid, versions, lastTicket, commit } of wal?.records.slice(0, kept) ?? []) {
     server.nextXid = Math.max(server.nextXid, xid + 1)
     server.lastDrawn = versions ?? server.lastDrawn

@@ -5,7 +5,7 @@
  * Begin with `modelled-request.ts`. `MODEL_TRACES=1` prints the shortest trace of each planted bug and each limit.
  *
  * The model leaves out groups, limits, rosters, delays, keys and the commit lock, the order of the waiters for a lock,
- * tidying, a synchronous standby, and a second failover.
+ * tidying, a synchronous standby, a second failover, and a crash that the stamp does not show.
  */
 import assert from 'node:assert/strict'
 import process from 'node:process'
@@ -35,6 +35,10 @@ const plantedBugs: Record<Safeguard, readonly [ScenarioName, violation: string]>
   'start shares the lines': ['a start beside a review that raises the floor', hiddenRun],
   'start checks the lane': ['a start beside a review that parks the lane', hiddenRun],
   'upgrade without waiting': ['two starts in a parked lane', 'deadlock'],
+  'ordered request changes the stamp': ['two starts beside a review', hiddenRun],
+  'stamp is read under the lock': ['two starts beside a review', hiddenRun],
+  'survey of an older run': ['a start below the floor, after one above it', hiddenRun],
+  'client learns that it is idle': ['a listener that claims twice, and a start', workerSleeps],
   'start looks at idle offers': ['a start and a listener', workerSleeps],
   'idle offer looks for runs': ['a start and a listener', workerSleeps],
   'idle offer shares the lines': ['an ordered start and a listener', workerSleeps],
@@ -61,7 +65,7 @@ const plantedBugs: Record<Safeguard, readonly [ScenarioName, violation: string]>
   'no ticket beside a new gap': ['a failover whose first write fails', unnoticedLoss],
   'transaction check before the gap': ['a failover after one writer', unnoticedLoss],
   'last record in the gap': ['a failover after a read of a recorded commit', unnoticedLoss],
-  'flush after becoming ordered': ['a crash after a refused write', notDurable],
+  'refused writer flushes': ['a crash after a refused write', notDurable],
 }
 
 /** What goes wrong even with all safeguards. */

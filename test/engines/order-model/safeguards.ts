@@ -11,6 +11,11 @@ export type Safeguard =
   | 'start shares the lines'
   | 'start checks the lane'
   | 'upgrade without waiting'
+  // Surveys.
+  | 'ordered request changes the stamp'
+  | 'stamp is read under the lock'
+  | 'survey of an older run'
+  | 'client learns that it is idle'
   // Wake-ups.
   | 'start looks at idle offers'
   | 'idle offer looks for runs'
@@ -38,7 +43,7 @@ export type Safeguard =
   | 'transaction check before the gap'
   | 'no ticket beside a new gap'
   | 'last record in the gap'
-  | 'flush after becoming ordered'
+  | 'refused writer flushes'
   // Endings.
   | 'ending is ordered'
   | 'cursor from the endings'

@@ -7,11 +7,12 @@ import {
   effectsSql,
   endCalm,
   executeRound,
+  findAwaited,
   recordRuns,
-  roundAnswerSql,
   runVariables,
 } from '../runs/request-sql.ts'
 import { lockRuns } from '../runs/request-locks-sql.ts'
+import { newStampSql } from '../runs/tables-sql.ts'
 import { findVersion } from '../runs/versions-sql.ts'
 import { argumentsOf, byIndex, hasDefaultsSql, hasStandbySql } from '../system/settings-sql.ts'
 
@@ -86,7 +87,7 @@ const runRound = `
     lost := ${lostSql};
   end if;
   ${executeRound}
-  answer := ${part('runs')} || ${roundAnswerSql};`
+  answer := ${part('runs')} || @.num(written_version) || @.sized(effects.answer);`
 
 /** Sets `failed` to the transactions of the round whose conditions do not hold. */
 const checkConditions = `
@@ -133,8 +134,8 @@ const deleteAndLog = `
             where nth > 0 and write_values[nth] is null and ${isExecuted('write_owners[nth]')} and k = write_keys[nth]
             returning nth
           )
-          select array(select nth from deleted)
-          into removed;
+          select array(select nth from deleted), ${newStampSql}
+          into removed, ignored;
           foreach nth_deletion in array removed loop
             is_removed[nth_deletion] := true;
           end loop;
@@ -198,7 +199,6 @@ declare
   topics text;
   ${runVariables}
   first_version bigint;
-  is_review bool;
   entered @.lane_entry[];
   has_restarted bool;
   ignored text;
@@ -279,11 +279,12 @@ begin
   if run_rounds is not null then
     if effects.version > first_version or effects.woken is not null then
       is_async := is_async or ${hasStandbySql};
+      ${findAwaited}
       ${recordRuns}
     else
       is_async := is_async or is_unflushed;
     end if;
-    of_runs := record_send(row(${effectsSql})) || coalesce(record_send(wakes), '');
+    of_runs := record_send(row(${effectsSql}));
   end if;
   if attempt > 0 then
     ${endCalm}

@@ -5,6 +5,7 @@
  * its connection waits for a lock only for `wait_ms`, and is sent again.
  */
 import { news, ring } from '../system/engine-sql.ts'
+import { newStampSql } from '../runs/tables-sql.ts'
 import { requestParameters } from './key-write-sql.ts'
 import { argumentsOf } from '../system/settings-sql.ts'
 
@@ -146,6 +147,7 @@ begin
   end loop;
   if topics is not null then
     insert into @.commits (revision, seq) values (head, head);
+    ignored := ${newStampSql};
   end if;
   commit;
   if topics is not null then

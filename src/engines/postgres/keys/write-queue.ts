@@ -16,19 +16,22 @@ import type { Transaction } from '../../../platform/engine.ts'
 import type { News, Span } from '../../engine-thread.ts'
 import { monotonicMs } from '../../monotonic.ts'
 import { type Waiting, WaitingWrites } from '../../waiting-writes.ts'
-import { Fields } from '../connection/binary-records.ts'
+import { Fields, recordOf } from '../connection/binary-records.ts'
 import type { Database } from '../connection/database.ts'
 import { packWakeHashes } from './key-wake-hashes.ts'
 import { isPassing } from '../connection/postgres-failure.ts'
 import { Contention } from '../runs/contention.ts'
 import { offerIdMin } from '../runs/known-offers.ts'
+import { KnownSurveys, needsOrder } from '../runs/known-surveys.ts'
+import { OutcomePauses } from '../runs/outcome-pauses.ts'
 import { mayOvertakeClaim } from '../runs/merged-claims.ts'
 import { type ClaimedRun, claimedRunOf } from '../runs/run-columns.ts'
 import {
   type Commanding,
   concernsRuns,
-  lockedRunsOf,
+  locksOf,
   packRounds,
+  prepareRound,
   type Round,
   SharedVersion,
 } from '../runs/run-rounds.ts'
@@ -36,7 +39,7 @@ import type { StoredSystem } from '../system/stored-system.ts'
 import { Answer, byteas, indexed } from '../system/binary-values.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql, writeWithinSql } from './write-request.ts'
 
-export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,null)'
+export const writeRunsSql = 'call @.write_runs($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,null)'
 
 /** In the result of a transaction of runs alone, the revision has no meaning. */
 const noRevision = revision(1)
@@ -57,21 +60,27 @@ interface Write extends CheckedTransaction {
   readonly endsRound: boolean
   /** Set if it comes from a borrowed engine. Two engine objects never share a revision. */
   readonly borrower: object | undefined
+  /** Until this time, it waits for another transaction to join it. */
+  readonly dueAtMs: number
 }
 
 /** @param isUnconfirmed - other processes do not know yet that the standby has the commit. */
 type OnWritten = (news: News, isUnconfirmed: boolean, rounds: readonly RoundResult[]) => void
 
-/**
- * @param wakeHashes - unset if an answer was lost, so that any run may have been written.
- * @param offers - those of this engine object that the commit wakes.
- */
-type OnRunsWritten = (
-  ticket: number | undefined,
-  wakeHashes: readonly number[] | undefined,
-  offers: readonly number[],
-  hasStandby: boolean,
-) => void
+interface RunListener {
+  /**
+   * @param offers - those of this engine object that the commit wakes.
+   * @returns whether this engine object has waited for one of the wake hashes.
+   */
+  onWritten(
+    ticket: number | undefined,
+    wakeHashes: readonly number[],
+    offers: readonly number[],
+    hasStandby: boolean,
+  ): boolean
+  /** Any run may have been written. */
+  onAnswerLost(): void
+}
 
 /** @returns a positive number that a float8 holds exactly. */
 export function drawId(): number {
@@ -85,15 +94,19 @@ export class WriteQueue {
   readonly #system: StoredSystem
   readonly #database: Database
   readonly #onWritten: OnWritten
-  readonly #onRunsWritten: OnRunsWritten | undefined
+  readonly #ofRuns: RunListener | undefined
   readonly #waiting = new WaitingWrites<Write>(() => this.#sendNext())
   readonly #contention = new Contention()
+  readonly #outcomePauses = new OutcomePauses()
+  readonly #surveys = new KnownSurveys()
   #endPause: (() => void) | undefined
   /** The offer that this writer has woken last, so that workers take turns. */
   #wakeTurn = randomInt(offerIdMin, 2 ** 48)
-  /** The latest writes of runs were in a queue with settings, so the next request begins as an ordered one. */
-  #expectsOrder = false
+  /** The latest writes of runs were in a queue with settings, so the next request will probably be ordered. */
+  #expectsSettings = false
   #requestCount = 0
+  /** No write pauses while a caller waits for all of them. */
+  #settlingCount = 0
   /** A worker requires the same key in each request. */
   #required: { readonly key: string; readonly bytes: Buffer } | undefined
   #lastWritten = Infinity
@@ -106,8 +119,8 @@ export class WriteQueue {
   /** This process may have committed runs without learning their wake hashes. */
   #hasLostAnswer = false
 
-  constructor(system: StoredSystem, database: Database, onWritten: OnWritten, onRunsWritten?: OnRunsWritten) {
-    this.#onRunsWritten = onRunsWritten
+  constructor(system: StoredSystem, database: Database, onWritten: OnWritten, ofRuns?: RunListener) {
+    this.#ofRuns = ofRuns
     this.#system = system
     this.#database = database
     this.#onWritten = onWritten
@@ -122,12 +135,10 @@ export class WriteQueue {
     const { transaction, sizeBytes } = checked
     const nowMs = monotonicMs()
     this.#contention.onAdded(transaction, nowMs)
-    if (this.#endPause !== undefined && this.#contention.pauseMs(transaction, nowMs) < 1) this.#endPause()
-    return this.#waiting.add(
-      { transaction, sizeBytes, endsRound, borrower },
-      resultOf,
-      !endsRound && this.#overtakesClaim(transaction),
-    )
+    const dueAtMs = this.#outcomePauses.dueAtMs(transaction, nowMs)
+    const write = { transaction, sizeBytes, endsRound, borrower, dueAtMs }
+    if (this.#endPause !== undefined && this.#pauseMs(write, nowMs) < 1) this.#endPause()
+    return this.#waiting.add(write, resultOf, !endsRound && this.#overtakesClaim(transaction))
   }
 
   /** A claim ends its round, so the steps and ends behind it would need statements of their own. */
@@ -148,6 +159,10 @@ export class WriteQueue {
     return true
   }
 
+  isUnsent(transaction: Commanding): boolean {
+    return this.#waiting.all.some(({ write }) => write.transaction === transaction)
+  }
+
   /** Resolves to a revision that includes all earlier transactions, and no later one. */
   position(): Promise<Revision> {
     return this.add({ transaction: { then: [] }, sizeBytes: 0 }, (done) => done.revision, true)
@@ -155,15 +170,20 @@ export class WriteQueue {
 
   /** Resolves when the transactions that were added so far are over. */
   settled(): Promise<void> {
+    this.#settlingCount++
     this.#endPause?.()
-    return this.#waiting.settled()
+    return this.#waiting.settled().finally(() => this.#settlingCount--)
+  }
+
+  #pauseMs({ transaction, dueAtMs }: Write, nowMs: number): number {
+    return Math.max(dueAtMs - nowMs, this.#contention.pauseMs(transaction, nowMs))
   }
 
   #shortestPauseMs(): number {
     const nowMs = monotonicMs()
     let shortestMs = Infinity
     for (const { write } of this.#waiting.all) {
-      shortestMs = Math.min(shortestMs, this.#contention.pauseMs(write.transaction, nowMs))
+      shortestMs = Math.min(shortestMs, this.#pauseMs(write, nowMs))
       if (shortestMs === 0) break
     }
     return shortestMs
@@ -179,17 +199,21 @@ export class WriteQueue {
   }
 
   async #sendNext(): Promise<void> {
-    const pauseMs = this.#shortestPauseMs()
-    if (pauseMs >= 1) await this.#pause(pauseMs)
-    // Callers that were just answered get the chance to join the next request.
+    // Callers that were just answered get the chance to join the next request, or to withdraw from it.
     await new Promise((resolve) => setImmediate(resolve))
+    if (this.#waiting.all.length === 0) return
+    const pauseMs = this.#shortestPauseMs()
+    if (pauseMs >= 1 && this.#settlingCount === 0) {
+      await this.#pause(pauseMs)
+      await new Promise((resolve) => setImmediate(resolve))
+    }
     const rounds = this.#nextRounds()
     const taken = this.#waiting.take(rounds.reduce((count, round) => count + round.length, 0))
     const requiredKeys = requiredKeysOf(taken)
     try {
       const isExecuted = requiredKeys !== undefined && (await this.#writeRuns(rounds, taken, requiredKeys))
       if (!isExecuted) await this.#write(rounds, taken)
-      if (this.#hasLostAnswer) this.#onRunsWritten?.(undefined, undefined, [], false)
+      if (this.#hasLostAnswer) this.#ofRuns?.onAnswerLost()
       this.#isEarlierOpen = this.#hasLostAnswer = false
     } catch (error) {
       this.#onFailed(taken, error)
@@ -247,67 +271,50 @@ export class WriteQueue {
     requiredKeys: readonly string[],
   ): Promise<boolean> {
     const number = ++this.#requestCount
+    const prepared = rounds.map(prepareRound)
+    const { lockedRuns, sharesLines, beginsOrdered } = locksOf(prepared, this.#expectsSettings)
+    // Only an ordered request checks a new client.
+    const expectsOrder = beginsOrdered || this.#system.seenRecord === 0
+    const stamp = expectsOrder || this.#expectsSettings ? null : this.#surveys.stampFor(prepared, requiredKeys)
     let isLost = false
     const row = await this.#system.call(this.#database, writeRunsSql, (isRepeat) => {
       isLost = isRepeat
-      if (isLost) return [...this.#headOf(++this.#requestCount, 1), '{}', null, null, true, false]
-      return this.#headOf(number).concat([
-        packRounds(rounds),
-        this.#bytesOf(requiredKeys),
-        lockedRunsOf(rounds),
-        // Only an ordered request checks a new client.
-        this.#expectsOrder || this.#system.seenRecord === 0,
-        this.#contention.isBusy,
-      ])
+      if (isLost) return [...this.#headOf(++this.#requestCount, 1), '{}', null, null, null, false, true, false]
+      const packed = packRounds(prepared, stamp === null ? undefined : this.#surveys)
+      const locks = [this.#bytesOf(requiredKeys), lockedRuns, stamp, sharesLines, expectsOrder, this.#contention.isBusy]
+      return this.#headOf(number).concat(packed, locks)
     })
-    const fields = new Fields(row.answer)
-    fields.next()
-    const hasStandby = fields.value<boolean>()
-    const effects = effectsOf(fields)
-    const { claimed } = effects
-    const answers = new Answer(fields.value())
-    this.#contention.onAnswered(fields.value(), claimed?.length ?? 0, monotonicMs())
-    this.#expectsOrder = fields.value<boolean | undefined>() ?? this.#expectsOrder
-    this.#onEffects(effects, fields, hasStandby)
+    const { hasStandby, effects, answers, queuedMs, hasSettings, isAwaited, newStamp } = runsAnswerOf(row.answer)
+    const nowMs = monotonicMs()
+    this.#contention.onAnswered(queuedMs, effects.claimed?.length ?? 0, nowMs)
+    this.#expectsSettings = hasSettings ?? this.#expectsSettings
+    const isAwaitedHere = this.#onEffects(effects, hasStandby)
+    if (isAwaitedHere || isAwaited || hasSettings === true) this.#outcomePauses.onAwaited(nowMs)
+    const isExecuted = !isLost && answers.length > 0
+    const surveys = isExecuted ? answerCallers(rounds, taken, answers, effects.claimed) : []
+    this.#surveys.onAnswered(newStamp, prepared, requiredKeys, surveys)
     if (isLost) {
       this.#hasLostAnswer = true
       for (const { reject } of taken) reject(lostAnswer())
-      return true
     }
-    if (!answers.hasMore) return false
-    let index = 0
-    for (const round of rounds) {
-      const failed = answers.intSet()
-      const version = answers.number()
-      const answer = answers.bytes()
-      const done: Answered = { kind: 'done', succeeded: true, wrote: false, revision: noRevision, version }
-      for (let number = 1; number <= round.length; number++) {
-        const { write, onDone } = taken[index++] as Waiting<Write>
-        if (failed.has(number)) onDone(refused)
-        else if (write.endsRound)
-          onDone({ kind: 'done', succeeded: true, wrote: false, revision: noRevision, answer, claimed } as Answered)
-        else onDone(done)
-      }
-    }
-    return true
+    return isLost || isExecuted
   }
 
-  /** @param rest - may have a record of the type `wakes`. */
-  #onEffects({ record, ticket, transaction, wakeHashes }: RunEffects, rest: Fields, hasStandby: boolean): void {
-    let offers: readonly number[] = []
-    if (rest.next() > 0) {
-      this.#wakeTurn = rest.value()
-      offers = rest.value<number[] | undefined>() ?? []
-    }
-    this.#system.seeRecord(record)
+  /** Returns whether this engine object has waited for the commit. */
+  #onEffects({ record, ticket, transaction, wakeHashes, woken }: RunEffects, hasStandby: boolean): boolean {
+    this.#wakeTurn = Math.abs(woken.at(-1) ?? this.#wakeTurn)
+    if (record !== undefined) this.#system.seeRecord(record)
     if (ticket !== undefined) this.#system.seeVersion(ticket, transaction)
-    this.#onRunsWritten?.(ticket, wakeHashes, offers, hasStandby)
+    const ownOffers = woken.filter((id) => id < 0).map(Math.abs)
+    return this.#ofRuns?.onWritten(ticket, wakeHashes, ownOffers, hasStandby) === true
   }
 
   async #write(rounds: readonly Round[], taken: readonly Waiting<Write>[]): Promise<void> {
     const wakeHashes = packWakeHashes(taken.map(({ write }) => write))
     const request = new WriteRequest(rounds)
-    const runRounds = taken.some(({ write }) => concernsRuns(write.transaction)) ? packRounds(rounds) : null
+    const runRounds = taken.some(({ write }) => concernsRuns(write.transaction))
+      ? packRounds(rounds.map(prepareRound))
+      : null
     const sentMs = monotonicMs()
     const number = ++this.#requestCount
     const parameters = [runRounds, sentMs < this.#expectsOthersUntilMs, wakeHashes, ...request.parameters()]
@@ -325,7 +332,7 @@ export class WriteQueue {
     const written = request.resultsOf(answer)
     const fields = new Fields(answer.rest())
     const effects = runRounds !== null && fields.next() > 0 ? effectsOf(fields) : undefined
-    if (effects !== undefined) this.#onEffects(effects, fields, hasStandby)
+    if (effects !== undefined) this.#onEffects(effects, hasStandby)
     const claimed = effects?.claimed
     const topics = new Set(written.flatMap((round) => [...round.topics]))
     let index = 0
@@ -352,6 +359,7 @@ export class WriteQueue {
 
   #onFailed(taken: readonly Waiting<Write>[], error: unknown): void {
     for (const { reject } of taken) reject(error)
+    this.#surveys.onAnswered(undefined)
     if (!isCardumenError(error)) return
     this.#isEarlierOpen ||= error.executed === 'unknown'
     this.#hasLostAnswer ||= this.#isEarlierOpen
@@ -361,14 +369,16 @@ export class WriteQueue {
 }
 
 interface RunEffects {
-  /** The latest row of the log. */
-  readonly record: number
+  /** The latest row of the log, if the request has read it. */
+  readonly record: number | undefined
   /** These two are set if the request has written. */
   readonly ticket: number | undefined
   readonly transaction: number | undefined
   readonly wakeHashes: readonly number[]
   /** Unset if the request was repeated. */
   readonly claimed: readonly ClaimedRun[] | undefined
+  /** As `wake_workers` returns them. */
+  woken: readonly number[]
 }
 
 /** Reads the fields of `effectsSql`. */
@@ -379,7 +389,61 @@ function effectsOf(fields: Fields): RunEffects {
     transaction: fields.value(),
     wakeHashes: fields.value<number[] | undefined>() ?? [],
     claimed: fields.value<Buffer[] | undefined>()?.map(claimedRunOf),
+    woken: fields.value<number[] | undefined>() ?? [],
   }
+}
+
+interface RunsAnswer {
+  readonly hasStandby: boolean
+  readonly effects: RunEffects
+  /** Those of the rounds. */
+  readonly answers: readonly Buffer[]
+  readonly queuedMs: number | undefined
+  readonly hasSettings: boolean | undefined
+  /** Another process has waited for the commit. */
+  readonly isAwaited: boolean
+  readonly newStamp: number | undefined
+}
+
+/** Reads the answer of `write_runs`. */
+function runsAnswerOf(packed: Buffer | undefined): RunsAnswer {
+  const fields = new Fields(packed)
+  fields.next()
+  const answer: RunsAnswer = {
+    hasStandby: fields.value(),
+    effects: effectsOf(fields),
+    answers: fields.value<Buffer[] | undefined>() ?? [],
+    queuedMs: fields.value(),
+    hasSettings: fields.value(),
+    isAwaited: fields.value() === true,
+    newStamp: fields.value(),
+  }
+  if (fields.next() > 0) {
+    const [missed = [], woken = []] = [fields.value<number[] | undefined>(), fields.value<number[] | undefined>()]
+    answer.effects.woken = missed.concat(answer.effects.woken, woken)
+  }
+  return answer
+}
+
+/** Returns the new survey of each round's claim. */
+function answerCallers(
+  rounds: readonly Round[],
+  taken: readonly Waiting<Write>[],
+  answers: readonly Buffer[],
+  claimed: RunEffects['claimed'],
+): (Buffer | undefined)[] {
+  let index = 0
+  return rounds.map((round, nth) => {
+    const [failed = [], version, answer, survey] = recordOf<[number[]?, number?, Buffer?, Buffer?]>(answers[nth])
+    const done: Answered = { kind: 'done', succeeded: true, wrote: false, revision: noRevision, version }
+    for (let number = 1; number <= round.length; number++) {
+      const { write, onDone } = taken[index++] as Waiting<Write>
+      if (failed.includes(number)) onDone(refused)
+      else if (!write.endsRound) onDone(done)
+      else onDone({ ...done, answer, claimed, needsOrder: survey !== undefined && needsOrder(survey) } as Answered)
+    }
+    return survey
+  })
 }
 
 /** The request has been committed, or never will be. */

@@ -21,6 +21,8 @@ export interface Answered extends Done {
   readonly answer?: Buffer | undefined
   /** The runs that all claims of the request have taken. Unset if the request was repeated. */
   readonly claimed?: readonly ClaimedRun[] | undefined
+  /** The survey of the transaction's claim has found that it needs an order. */
+  readonly needsOrder?: boolean
 }
 
 export interface RoundResult {

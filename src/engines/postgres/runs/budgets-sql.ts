@@ -36,78 +36,103 @@ export function isSpentSql(budget: string): string {
   return `(${budget}.rate_calls < 1 + ${budget}.reserved + ${budget}.started)`
 }
 
+export function budgetOfSql(settings: string, group: string): string {
+  return `(@.budgets_of(${settings}, array[${group}]::bytea[], clock_ms))[1]`
+}
+
+/** Counts one claim in `budget`, which also changes the interrupted and the kept runs by `interrupted` and `kept`. */
+export function countClaim(budget: string): string {
+  return `
+    ${budget}.running := ${budget}.running + 1;
+    ${budget}.is_changed := true;
+    if interrupted <> 0 or kept <> 0 or ${budget}.rate_ms is not null then
+      ${budget} := @.with_claim(${budget}, interrupted, kept, clock_ms);
+    end if;`
+}
+
+const limitSql = (ofQueue: string, ofGroups: string): string =>
+  `case when name = '' then ${ofQueue} else ${ofGroups} end`
+
 export const budgetRoutines: string = `
-create function @.budget_of(settings @.queues, of_group bytea, clock_ms float8)
-returns @.budget language plpgsql as $$
+-- In the order of "groups".
+create function @.budgets_of(settings @.queues, groups bytea[], clock_ms float8)
+returns @.budget[] language plpgsql as $$
 declare
+  budgets @.budget[];
   budget @.budget;
   own @.group_limits;
   expired int;
 begin
-  select version, forget_ms, running, interrupted, kept, group_id, starts_ms, start_counts, turns, null::float8,
-    null::float8, null::float8, 0, 0, false
-  into budget
-  from @.tallies
-  where queue = settings.id and group_id = of_group
-  order by version desc
-  limit 1;
-  if not found then
-    budget := row(null, null, 0, 0, 0, of_group, null, null, null, null, null, null, 0, 0, false)::@.budget;
+  budgets := array(
+    select (
+      version, forget_ms, coalesce(running, 0), coalesce(interrupted, 0), coalesce(kept, 0), name, starts_ms, start_counts,
+      turns, ${limitSql('settings.concurrency', "nullif(settings.group_concurrency, 'Infinity')")},
+      ${limitSql('settings.rate_calls', 'settings.group_rate_calls')},
+      ${limitSql('settings.rate_ms', 'settings.group_rate_ms')}, 0, 0, false, may_have_parked is true, row_id
+    )::@.budget
+    from unnest(groups) name
+    left join lateral (
+      select ctid as row_id, * from @.tallies where queue = settings.id and group_id = name order by version desc limit 1
+    ) tally on true
+  );
+  if (settings.has_group_limits or coalesce(settings.rate_ms, settings.group_rate_ms) is not null) is not true then
+    return budgets;
   end if;
-  if of_group = '' then
-    budget.concurrency := settings.concurrency;
-    budget.rate_calls := settings.rate_calls;
-    budget.rate_ms := settings.rate_ms;
-  else
-    if settings.has_group_limits then
-      select * into own from @.group_limits where queue = settings.id and group_id = of_group;
+  for nth in 1 .. cardinality(budgets) loop
+    budget := budgets[nth];
+    if settings.has_group_limits and budget.group_id <> '' then
+      select * into own from @.group_limits where queue = settings.id and group_id = budget.group_id;
+      budget.concurrency := nullif(coalesce(own.concurrency, budget.concurrency), 'Infinity');
+      budget.rate_calls := coalesce(own.rate_calls, budget.rate_calls);
+      budget.rate_ms := coalesce(own.rate_ms, budget.rate_ms);
     end if;
-    budget.concurrency := nullif(coalesce(own.concurrency, settings.group_concurrency), 'Infinity');
-    budget.rate_calls := coalesce(own.rate_calls, settings.group_rate_calls);
-    budget.rate_ms := coalesce(own.rate_ms, settings.group_rate_ms);
-  end if;
-  if budget.rate_ms is not null and budget.starts_ms is not null then
-    expired := width_bucket(clock_ms - budget.rate_ms, budget.starts_ms);
-    budget.starts_ms := budget.starts_ms[expired + 1 :];
-    budget.start_counts := budget.start_counts[expired + 1 :];
-    budget.started := (select coalesce(sum(count), 0) from unnest(budget.start_counts) count);
-  end if;
-  return budget;
+    if budget.rate_ms is not null and budget.starts_ms is not null then
+      expired := width_bucket(clock_ms - budget.rate_ms, budget.starts_ms);
+      budget.starts_ms := budget.starts_ms[expired + 1 :];
+      budget.start_counts := budget.start_counts[expired + 1 :];
+      budget.started := (select coalesce(sum(count), 0) from unnest(budget.start_counts) count);
+    end if;
+    budgets[nth] := budget;
+  end loop;
+  return budgets;
 end $$;
 
-create function @.save_tally(of_queue bytea, budget @.budget, new_version bigint) returns void language plpgsql as $$
+-- The tallies must not have been saved since these budgets were read.
+create function @.save_tallies(of_queue bytea, budgets @.budget[], new_version bigint) returns void language plpgsql as $$
+declare
+  updated_count int;
 begin
-  if budget.version is null then
+  update @.tallies tally
+  set version = new_version,
+    forget_ms = budget.forget_ms,
+    running = budget.running,
+    interrupted = budget.interrupted,
+    kept = budget.kept,
+    starts_ms = budget.starts_ms,
+    start_counts = budget.start_counts,
+    turns = budget.turns,
+    may_have_parked = budget.may_have_parked
+  from unnest(budgets) budget
+  where tally.ctid = budget.row_id;
+  get diagnostics updated_count = row_count;
+  if updated_count < cardinality(budgets) then
     insert into @.tallies
-    values (
-      new_version, budget.forget_ms, budget.running, budget.interrupted, budget.kept, of_queue, budget.group_id,
-      budget.starts_ms, budget.start_counts, budget.turns
-    );
-  else
-    update @.tallies
-    set version = new_version,
-      forget_ms = budget.forget_ms,
-      running = budget.running,
-      interrupted = budget.interrupted,
-      kept = budget.kept,
-      starts_ms = budget.starts_ms,
-      start_counts = budget.start_counts,
-      turns = budget.turns
-    where queue = of_queue and group_id = budget.group_id and version = budget.version;
+    select new_version, forget_ms, running, interrupted, kept, of_queue, group_id, starts_ms, start_counts, turns,
+      may_have_parked
+    from unnest(budgets)
+    where row_id is null;
   end if;
 end $$;
 
--- Counts one claim, which also changes the interrupted and the kept runs by these numbers.
+-- The rare part of "countClaim".
 create function @.with_claim(budget @.budget, interrupted int, kept int, clock_ms float8)
 returns @.budget language plpgsql as $$
 declare
   last int;
   slice_ms float8;
 begin
-  budget.running := budget.running + 1;
   budget.interrupted := budget.interrupted + interrupted;
   budget.kept := budget.kept + kept;
-  budget.is_changed := true;
   if budget.rate_ms is null then
     return budget;
   end if;

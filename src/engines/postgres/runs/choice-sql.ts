@@ -2,10 +2,10 @@
  * The choice of one queue's runs for a claim, by the rules at `Offer`.
  *
  * It merges the queue's lanes in a sorted *pool* of candidates. A head that leaves the pool is replaced by the next
- * head of its lane, and a run that is chosen by the next of its line. So the choice reads little more than it takes. A
+ * heads of its lane, and a run that is chosen by the next of its line. So the choice reads little more than it takes. A
  * lane is *own* if it is in the offer's scope. The lanes of other workers matter only in a queue with limits or groups.
  */
-import { isFullSql, isSpentSql } from './budgets-sql.ts'
+import { budgetOfSql, countClaim, isFullSql, isSpentSql } from './budgets-sql.ts'
 import {
   candidateBlocksSql,
   findLanes,
@@ -31,11 +31,19 @@ import {
 /** A choice that meets more blocked groups is cut short, so that it does not keep the lines' lock. They are parked then. */
 const groupsMax = 512
 
+const wholeBudgetSql = budgetOfSql('settings', "''")
 const firstKeySql = `substring(first.age, ${ageHeadBytes + 1})`
 const dueMsSql = 'case when first.due_ms is not null then due_ms end'
 const addBehindToPool = `
   spot := width_bucket(behind, pool);
   pool := pool[: spot] || behind || pool[spot + 1 :];`
+
+const addPageToPool = `
+  if pool[1] < page[cardinality(page)] then
+    pool := array(select unnest(pool || page) order by 1);
+  else
+    pool := page || pool;
+  end if;`
 
 /** The subquery runs once at most, and is cheaper to prepare than the search itself. */
 const mattersSql = `lane.queue = of_queue and (
@@ -48,7 +56,7 @@ const mattersSql = `lane.queue = of_queue and (
 const firstsSql = (lanes: string): string => `array(
   select (
     lane.rank, place, age, group_id, lane.id, case when lane.is_waiting then due_ms end,
-    ${isInScopeSql('scope', 'lane')}, lane.is_grouped, true
+    ${isInScopeSql('scope', 'lane')}, lane.is_grouped, true, false
   )::@.candidate
   from ${lanes} lane,
     lateral (
@@ -113,7 +121,7 @@ const prepareLimits = `
   if settings.has_group_limits or settings.group_rate_ms is not null then
     retry_ms := @.free_rated_heads(queue_lanes, scope, effects.version + 1, clock_ms);
   end if;
-  whole := @.budget_of(settings, '', clock_ms);
+  whole := ${wholeBudgetSql};
   ignored_count := case
     when whole.interrupted > 0 or whole.concurrency = 1 and whole.kept > 0
       then @.stranded_of(rest, served, whole.concurrency = 1)
@@ -140,15 +148,28 @@ const findTaker = `
     continue when taker is null;
   end if;`
 
-const addNextHead = `
-  select first.rank, place, age, group_id, lane, ${dueMsSql}, first.is_own, true, true
-  into behind
-  from @.heads
-  where lane = first.lane and wake_ms is null and place > first.place
-  order by place
-  limit 1;
-  if found then
-    ${addBehindToPool}
+/**
+ * A claim usually takes one run from each head of an own lane of ready runs, so it reads as many at once, with their
+ * budgets. The pages grow while it passes over blocked groups.
+ */
+const addNextHeads = `
+  page_size := case
+    when first.is_own and first.due_ms is null
+      then greatest(wanted - coalesce(cardinality(keys), 0), cardinality(groups) - coalesce(cardinality(keys), 0))
+    else 1
+  end;
+  select array_agg((first.rank, place, age, group_id, lane, ${dueMsSql}, first.is_own, true, true, true)::@.candidate),
+    first.line || array_agg(group_id)
+  into page, paged_groups
+  from (select * from @.heads where lane = first.lane and wake_ms is null and place > first.place order by place limit page_size) head;
+  if cardinality(page) = page_size then
+    behind := page[page_size];
+    behind.has_next := false;
+    page[page_size] := behind;
+  end if;
+  ${addPageToPool}
+  if settings.is_limited then
+    paged_budgets := @.budgets_of(settings, paged_groups, clock_ms);
   end if;`
 
 /** Sets `budget` and `nth_group`. The runs without a group have no limits, and their turns are in the queue's budget. */
@@ -163,7 +184,10 @@ const findBudget = `
       retry_ms := '-Infinity';
       exit;
     end if;
-    budget := @.budget_of(settings, first.line, clock_ms);
+    budget := paged_budgets[array_position(paged_groups, first.line)];
+    if budget.group_id is null then
+      budget := ${budgetOfSql('settings', 'first.line')};
+    end if;
     groups := groups || first.line;
     budgets := budgets || budget;
     nth_group := cardinality(groups);
@@ -174,13 +198,14 @@ const awaitTurn = `
   its_turn := ${newTurnSql('first.rank', 'first.line')};
   if its_turn is null and first.line = '' then
     if whole.group_id is null then
-      whole := @.budget_of(settings, '', clock_ms);
+      whole := ${wholeBudgetSql};
     end if;
     its_turn := whole.turns[first.rank];
   end if;
   if its_turn || first.age > first.place then
     behind := (
-      first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true
+      first.rank, its_turn || first.age, first.age, first.line, first.lane, first.due_ms, first.is_own, false, true,
+      false
     )::@.candidate;
     ${addBehindToPool}
     continue;
@@ -227,10 +252,12 @@ const countRun = `
       keepers := keepers || ${firstKeySql};
     end if;
   end if;
-  whole := @.with_claim(whole, interrupted, kept, clock_ms);
+  ${countClaim('whole')}
   if first.line <> '' then
-    budget := @.with_claim(budget, interrupted, kept, clock_ms);
+    ${countClaim('budget')}
     budgets[nth_group] := budget;
+    -- The rest of the line need not be read if it would be passed over.
+    first.is_last := first.is_last and (served is null and ${isFullSql('budget', 'has_slot')}) is not true;
   end if;`
 
 /** Leaves the loop, or passes over the line, unless the limits admit the candidate. */
@@ -277,23 +304,19 @@ const addNextOfLine = `
         first.rank,
         ${placeSql(`case when is_contested then ${newTurnSql('first.rank', 'first.line')} end`, 'next_age')},
         next_age, first.line, first.lane, case when first.due_ms is not null then next_due_ms end, first.is_own,
-        false, true
+        false, true, false
       )::@.candidate;
       ${addBehindToPool}
     end if;
   else
     page := array(
-      select (first.rank, age, age, line, lane, ${dueMsSql}, true, false, false)::@.candidate
+      select (first.rank, age, age, line, lane, ${dueMsSql}, true, false, false, false)::@.candidate
       from @.live_runs
       where lane = first.lane and line = first.line and age > first.age
       order by age
       limit wanted - cardinality(keys)
     );
-    if pool[1] < page[cardinality(page)] then
-      pool := array(select unnest(pool || page) order by 1);
-    else
-      pool := page || pool;
-    end if;
+    ${addPageToPool}
   end if;`
 
 /** The turns of the runs without a group are in the queue's tally. They matter only beside groups. */
@@ -304,7 +327,7 @@ const keepTurnsOfUngrouped = `
     continue when settings.is_limited is not true
       and not exists (select from unnest(floors) where rank = level and is_head);
     if whole.group_id is null then
-      whole := @.budget_of(settings, '', clock_ms);
+      whole := ${wholeBudgetSql};
     end if;
     whole.turns[level] := its_turn;
     whole.is_changed := true;
@@ -491,6 +514,9 @@ declare
   kept int;
   nth_group int;
   budget @.budget;
+  page_size int;
+  paged_groups bytea[];
+  paged_budgets @.budget[];
   behind_count int;
   ignored_count int;
   others @.scope[];
@@ -541,11 +567,9 @@ begin
     if not first.is_own then
       ${findTaker}
     end if;
-    if first.is_head then
-      -- A head behind one that is not due is not due either, or has its turn from a clock that is ahead, and waits for it.
-      if (first.due_ms > greatest(offer.now_ms, clock_ms)) is not true then
-        ${addNextHead}
-      end if;
+    -- A head behind one that is not due is not due either, or has its turn from a clock that is ahead, and waits for it.
+    if first.is_head and not first.has_next and (first.due_ms > greatest(offer.now_ms, clock_ms)) is not true then
+      ${addNextHeads}
     end if;
     if first.due_ms > offer.now_ms then
       if first.is_own then

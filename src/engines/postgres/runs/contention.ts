@@ -92,7 +92,7 @@ function isUnhurried({ runs, claim }: Commanding): boolean {
 }
 
 /** Unset unless the write stores a worker's outcome. A cancellation is none, since its caller waits for it. */
-function outcomeAgeMs({ put }: RunWrite): number | undefined {
+export function outcomeAgeMs({ put }: RunWrite): number | undefined {
   if (put?.facts.state !== 'done' && put?.facts.state !== 'failed') return undefined
   return put.facts.atMs - put.facts.startedAtMs
 }

@@ -18,8 +18,11 @@ export interface KnownOffer {
   retryMs: number
   /** Its latest answer has left slots free, and no limit has held a run back. */
   isOutOfWork: boolean
-  /** Its latest runs included one with a group, so its next claim will probably be ordered. */
-  hasMetGroups: boolean
+  /** One of its recent claims has needed an order, so this many more are ordered without a survey. */
+  orderedClaimsLeft: number
+  /** The most runs that it has asked for. It stays 1 for a worker that takes fewer than it could, so that a burst spreads. */
+  slots: number
+  isSpreading: boolean
   /** Set until it is answered. */
   latestClaim: MergedClaim | undefined
 }
@@ -44,7 +47,9 @@ export class KnownOffers {
       wokenVersion: 0,
       retryMs: Infinity,
       isOutOfWork: false,
-      hasMetGroups: false,
+      orderedClaimsLeft: 0,
+      slots: 1,
+      isSpreading: false,
       latestClaim: undefined,
     }
     this.#byName.set(name, known)

@@ -111,33 +111,49 @@ export function newTurnSql(rank: string, group: string): string {
 const parkedUntilSql = (hasSlot: string): string =>
   `case when ${isFullSql('budget', hasSlot)} then 'Infinity' when ${isSpentSql('budget')} then @.rate_end(budget) end`
 
-/** Sets `row_id` to the run's head, and `latest_turn` to its group's turn. Returns false if an older run is the head. */
-const findHeads = withLanesOf(
+/** The heads that the oldest of the `runs` of each line become, with their groups' latest turns at their ranks. */
+const newHeadsSql = (lanes: string): string => `
+  select run.*, own.ctid as row_id, latest.turn, ${headPlaceSql('latest.turn', 'run.age', 'entered.is_waiting')} as place
+  from (
+    select distinct on (line) line, age, due_ms from unnest(runs) where lane = entered.id order by line, age
+  ) run
+  left join lateral (${headSql('entered', 'run.line')}) own on true
+  left join lateral (
+    select turn
+    from (
+      select own.turn
+      union all
+      select head.turn
+      from ${lanes} lane, lateral (${headSql('lane', 'run.line')}) head
+      where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped and lane.id <> entered.id
+    ) turns
+    where turn is not null
+    order by substring(turn, ${turnTimeBytes + 1}) desc
+    limit 1
+  ) latest on true
+  where (own.age < run.age) is not true`
+
+const writeNewHeads = withLanesOf(
   'entered.queue',
   (lanes) => `
-    for head in
-      select latest.ctid, latest.lane, latest.age, latest.turn
-      from ${lanes} lane, lateral (${headSql('lane', 'run.line')}) latest
-      where lane.queue = entered.queue and lane.rank = entered.rank and lane.is_grouped
-    loop
-      if head.lane = entered.id then
-        if head.age < run.age then
-          return false;
-        end if;
-        row_id := head.ctid;
-      end if;
-      if latest_turn is null
-        or substring(head.turn, ${turnTimeBytes + 1}) > substring(latest_turn, ${turnTimeBytes + 1})
-      then
-        latest_turn := head.turn;
-      end if;
-    end loop;`,
+    with fresh as materialized (${newHeadsSql(lanes)}),
+    updated as (
+      update @.heads head
+      set version = new_version, due_ms = fresh.due_ms, wake_ms = null, age = fresh.age, turn = fresh.turn, place = fresh.place
+      from fresh
+      where head.ctid = fresh.row_id
+    ),
+    inserted as (
+      insert into @.heads select new_version, due_ms, null, line, entered.id, age, turn, place from fresh where row_id is null
+    )
+    select array(select line from fresh), (select place from fresh where place < entered.floor order by place limit 1)
+    into groups, lowered_place;`,
 )
 
 const updateHeads = withLanesOf(
   'of_queue',
   (lanes) => `
-    for lowered_lane, lowered_place in
+    with settled as (
       update @.heads head
       set version = new_version,
         age = first.age,
@@ -167,12 +183,11 @@ const updateHeads = withLanesOf(
       ) first on true
       where head.ctid = due.row_id
         and (head.age, head.turn, head.wake_ms) is distinct from (first.age, due.turn, due.wake_ms)
-      returning head.lane, case when head.wake_ms is null and head.place < due.floor then head.place end
-    loop
-      if lowered_place is not null then
-        perform @.lower_floor(of_queue, lowered_lane, lowered_place);
-      end if;
-    end loop;`,
+      returning head.group_id, head.wake_ms, head.lane, head.place, due.floor
+    )
+    select array(select group_id from settled where wake_ms is not null),
+      array(select array[lane, place] from settled where wake_ms is null and place < floor)
+    into parked, lowered;`,
 )
 
 const freeMarkers = withLanesOf(
@@ -187,8 +202,40 @@ const freeMarkers = withLanesOf(
     ));`,
 )
 
+/** One worker is woken for each module and route. If it fills up, it wakes another. */
+const wakeLanes = `
+  ${findLanes('settings.id')}
+  foreach each_lane in array queue_lanes loop
+    if each_lane.wake_ms is not null then
+      update @.lanes set wake_ms = null where ${isLaneSql('settings.id', 'each_lane.id')};
+    end if;
+    has_blockers := has_blockers or each_lane.blockers is not null;
+    continue when ${laneHashSql('each_lane.id')} = any(hashes);
+    hashes := hashes || ${laneHashSql('each_lane.id')};
+    woken := woken || each_lane;
+  end loop;`
+
+/** Ends matter only to heads that are parked. A move that frees nothing matters only if the heads must be parked. */
+const applyTotal = `
+  total := totals[nth];
+  budget := budgets[nth];
+  was_blocked := has_blockers or budget.may_have_parked and ${isFullSql('budget', 'false')};
+  if total.running <> 0 or total.interrupted <> 0 or total.kept <> 0 then
+    budget.running := budget.running + total.running;
+    budget.interrupted := budget.interrupted + total.interrupted;
+    budget.kept := budget.kept + total.kept;
+    budget.is_changed := true;
+    budgets[nth] := budget;
+  end if;
+  if have_only_ends[nth] then
+    continue when was_blocked;
+  else
+    continue when total.may_free or ${isFullSql('budget', 'false')} or ${isSpentSql('budget')};
+  end if;
+  unaffected := unaffected || budget.group_id;`
+
 export const laneRoutines: string = `
--- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_line".
+-- Makes sure that claims find a run that was given a lane. A run with a group also needs "enter_lines".
 create function @.enter_lane(run @.live_runs, new_version bigint) returns @.lanes language plpgsql as $$
 declare
   entered @.lanes;
@@ -260,83 +307,96 @@ begin
   end loop;
 end $$;
 
--- Makes a run the head of its line unless an older one is, and returns whether it did. The head is not parked then.
-create function @.enter_line(run @.live_runs, entered @.lanes, new_version bigint) returns bool language plpgsql as $$
+-- Makes those of the runs that have entered this lane the heads of their lines, unless older runs are. Returns their
+-- groups. These heads are not parked then.
+create function @.enter_lines(runs @.live_runs[], entered @.lanes, new_version bigint, out groups bytea[])
+language plpgsql as $$
 declare
-  head record;
-  row_id tid;
-  latest_turn bytea;
-  new_place bytea;
+  lowered_place bytea;
 begin
-  ${findHeads}
-  new_place := ${headPlaceSql('latest_turn', 'run.age', 'entered.is_waiting')};
-  update @.heads
-  set version = new_version, due_ms = run.due_ms, wake_ms = null, age = run.age, turn = latest_turn, place = new_place
-  where ctid = row_id;
-  if not found then
-    insert into @.heads values (new_version, run.due_ms, null, run.line, entered.id, run.age, latest_turn, new_place);
+  ${writeNewHeads}
+  if lowered_place is not null then
+    perform @.lower_floor(entered.queue, entered.id, lowered_place);
   end if;
-  if new_place < entered.floor then
-    perform @.lower_floor(entered.queue, entered.id, new_place);
-  end if;
-  return true;
 end $$;
 
 -- Brings the heads of these groups up to date after runs have left their lines. "ranks" narrows the lanes unless it is
--- null. The arrays of times park the heads of each group: those of runs with a slot, and the others.
+-- null. The arrays of times park the heads of each group: those of runs with a slot, and the others. Returns the groups
+-- of the heads that it has written as parked.
 create function @.settle_heads(
   of_queue bytea, groups bytea[], ranks int[], turn_head bytea, turn_names bytea[], slot_wakes_ms float8[],
-  wakes_ms float8[], new_version bigint, clock_ms float8
-) returns void language plpgsql as $$
+  wakes_ms float8[], new_version bigint, clock_ms float8, out parked bytea[]
+) language plpgsql as $$
 declare
-  lowered_lane bytea;
-  lowered_place bytea;
+  lowered bytea[];
+  lane_and_place bytea[];
 begin
   ${updateHeads}
+  if lowered <> '{}' then
+    foreach lane_and_place slice 1 in array lowered loop
+      perform @.lower_floor(of_queue, lane_and_place[1], lane_and_place[2]);
+    end loop;
+  end if;
 end $$;
 
--- Saves the tallies of named groups, and settles their heads. Those are parked if the limits admit no run. The heads of
--- "unaffected" groups stay as they are. If "ranks" is given, so do those of other ranks, unless one must be parked.
+-- Settles the heads of the named groups, and saves the tallies. A head is parked if the limits admit no run. The heads of
+-- "unaffected" groups stay as they are, and so do those of other "ranks" than any that are given.
+--
+-- A claim that "is_full" has left other groups waiting, which go first. It does not park the groups that it has served,
+-- since their runs have usually ended when their turn comes again. Otherwise the claim that meets them does.
 create function @.settle_groups(
-  settings @.queues, budgets @.budget[], unaffected bytea[], ranks int[], turn_head bytea, turn_names bytea[],
-  new_version bigint, clock_ms float8
+  settings @.queues, budgets @.budget[], unaffected bytea[], is_full bool, ranks int[], turn_head bytea,
+  turn_names bytea[], new_version bigint, clock_ms float8
 ) returns void language plpgsql as $$
 declare
   budget @.budget;
   groups bytea[];
   slot_wakes_ms float8[];
   wakes_ms float8[];
+  parked bytea[];
+  changed @.budget[];
   forget_ms float8;
+  may_have_parked bool;
   ignored text;
 begin
   foreach budget in array budgets loop
+    continue when budget.group_id = '' or budget.group_id = any(unaffected);
+    groups := groups || budget.group_id;
+    continue when is_full and budget.is_changed;
+    budget.reserved := 0;
+    slot_wakes_ms[cardinality(groups)] := ${parkedUntilSql('true')};
+    wakes_ms[cardinality(groups)] := ${parkedUntilSql('false')};
+  end loop;
+  if groups is not null then
+    if 'Infinity' > any(wakes_ms) or 'Infinity' > any(slot_wakes_ms) then
+      -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
+      ${freeMarkers}
+    end if;
+    parked := @.settle_heads(settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms);
+  end if;
+  foreach budget in array budgets loop
     forget_ms := case
-      when budget.running + budget.interrupted + budget.kept = 0
+      when budget.running + budget.interrupted + budget.kept = 0 and budget.group_id <> ''
         then greatest(clock_ms, budget.starts_ms[cardinality(budget.starts_ms)] + budget.rate_ms)
     end;
-    if budget.is_changed or budget.version is not null and forget_ms > coalesce(budget.forget_ms, 0) then
+    may_have_parked := (
+      budget.group_id = any(parked)
+      or budget.may_have_parked and (
+        ranks is not null or budget.group_id = any(unaffected) or wakes_ms[array_position(groups, budget.group_id)] is not null
+      )
+    ) is true;
+    if budget.is_changed
+      or budget.version is not null
+        and (forget_ms > coalesce(budget.forget_ms, 0) or may_have_parked and not budget.may_have_parked)
+    then
       budget.forget_ms := forget_ms;
-      ignored := @.save_tally(settings.id, budget, new_version);
-    end if;
-    continue when budget.group_id = any(unaffected);
-    budget.reserved := 0;
-    groups := groups || budget.group_id;
-    slot_wakes_ms := slot_wakes_ms || ${parkedUntilSql('true')};
-    wakes_ms := wakes_ms || ${parkedUntilSql('false')};
-    if wakes_ms[cardinality(wakes_ms)] is not null then
-      ranks := null;
+      budget.may_have_parked := may_have_parked;
+      changed := changed || budget;
     end if;
   end loop;
-  if groups is null then
-    return;
+  if changed is not null then
+    ignored := @.save_tallies(settings.id, changed, new_version);
   end if;
-  if 'Infinity' > any(wakes_ms || slot_wakes_ms) then
-    -- After the clock was set back, a head may be parked below the floor of "free_due_heads".
-    ${freeMarkers}
-  end if;
-  ignored := @.settle_heads(
-    settings.id, groups, ranks, turn_head, turn_names, slot_wakes_ms, wakes_ms, new_version, clock_ms
-  );
 end $$;
 
 -- Frees the heads of a lane that are parked until a time in this range.
@@ -377,65 +437,45 @@ end $$;
 create function @.apply_moves(moves @.move[], new_version bigint, clock_ms float8)
 returns @.lanes[] language plpgsql as $$
 declare
-  total record;
+  groups bytea[];
+  totals @.move[];
+  have_only_ends bool[];
+  total @.move;
   settings @.queues;
-  budget @.budget;
-  ignored text;
   budgets @.budget[];
+  budget @.budget;
+  was_blocked bool;
   unaffected bytea[];
   queue_lanes @.lanes[];
   each_lane @.lanes;
   hashes bytea[];
   woken @.lanes[];
   has_blockers bool;
+  ignored text;
 begin
-  for total in
-    select queue, counted as group_id, sum(running)::int as running, sum(interrupted)::int as interrupted,
-      sum(kept)::int as kept, bool_or(may_free) as may_free, bool_and(running < 0) as has_only_ends
-    from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
-    where counted is not null
-    group by 1, 2
-    order by 1, 2
+  for groups, totals, have_only_ends in
+    select array_agg(counted), array_agg(summed), array_agg(has_only_ends)
+    from (
+      select queue, counted, bool_and(running < 0) as has_only_ends,
+        (queue, counted, sum(running), sum(interrupted), sum(kept), bool_or(may_free))::@.move as summed
+      from (select *, unnest(array['', nullif(group_id, '')]) as counted from unnest(moves)) doubled
+      where counted is not null
+      group by queue, counted
+    ) of_group
+    group by queue
   loop
-    if total.group_id = '' then
-      if budgets is not null then
-        ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms);
-        budgets := null;
-        unaffected := null;
-      end if;
-      ${findSettings('total.queue')}
-      if settings.is_limited and total.may_free then
-        ${findLanes('settings.id')}
-        foreach each_lane in array queue_lanes loop
-          if each_lane.wake_ms is not null then
-            update @.lanes set wake_ms = null where ${isLaneSql('settings.id', 'each_lane.id')};
-          end if;
-          has_blockers := has_blockers or each_lane.blockers is not null;
-          -- One worker is woken for each module and route. If it fills up, it wakes another.
-          continue when ${laneHashSql('each_lane.id')} = any(hashes);
-          hashes := hashes || ${laneHashSql('each_lane.id')};
-          woken := woken || each_lane;
-        end loop;
-      end if;
-      continue when (total.running, total.interrupted, total.kept) = (0, 0, 0);
+    total := totals[array_position(groups, '')];
+    ${findSettings('total.queue')}
+    if settings.is_limited and total.may_free then
+      ${wakeLanes}
     end if;
-    budget := @.budget_of(settings, total.group_id, clock_ms);
-    if total.has_only_ends and (has_blockers or ${isFullSql('budget', 'false')}) is not true then
-      unaffected := unaffected || total.group_id;
-    end if;
-    budget.running := budget.running + total.running;
-    budget.interrupted := budget.interrupted + total.interrupted;
-    budget.kept := budget.kept + total.kept;
-    budget.is_changed := (total.running, total.interrupted, total.kept) <> (0, 0, 0);
-    if total.group_id = '' then
-      ignored := @.save_tally(settings.id, budget, new_version);
-    else
-      budgets := budgets || budget;
-    end if;
+    budgets := @.budgets_of(settings, groups, clock_ms);
+    unaffected := null;
+    for nth in 1 .. cardinality(groups) loop
+      ${applyTotal}
+    end loop;
+    ignored := @.settle_groups(settings, budgets, unaffected, false, null, null, null, new_version, clock_ms);
   end loop;
-  if budgets is not null then
-    ignored := @.settle_groups(settings, budgets, unaffected, null, null, null, new_version, clock_ms);
-  end if;
   return woken;
 end $$;
 
@@ -478,7 +518,7 @@ begin
   update @.live_runs set lane = run.lane where key = run.key;
   entered := @.enter_lane(run, new_version);
   if entered.is_grouped then
-    perform @.enter_line(run, entered, new_version);
+    perform @.enter_lines(array[run], entered, new_version);
   end if;
   return array[(run.queue, run.line, 0, 0, 0, true)::@.move];
 end $$;

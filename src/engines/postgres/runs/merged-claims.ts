@@ -38,7 +38,11 @@ export function mayOvertakeClaim({ then, otherwise, runs, claim }: Commanding): 
 }
 
 export function merged(earlier: Offer, later: Offer): Offer {
-  return { ...later, runsMax: earlier.runsMax + later.runsMax }
+  return {
+    ...later,
+    runsMax: earlier.runsMax + later.runsMax,
+    isFollowUp: earlier.isFollowUp === true && later.isFollowUp === true,
+  }
 }
 
 /** Answers the callers in their order. */

@@ -15,7 +15,7 @@ import { intsOrNull } from '../system/binary-values.ts'
 import { type KnownOffer, KnownOffers, offerIdMin } from './known-offers.ts'
 import { endingHash, endOffset, wakeHashOf, partHashOf, removalOffset } from './run-wake-hashes.ts'
 import { indexedName, jsonBytes, jsonNumber } from './run-parameters.ts'
-import { lockedRunsMax } from './run-rounds.ts'
+import { lockedRunsOf } from './run-rounds.ts'
 import { waitsRenewedMs } from './versions-sql.ts'
 
 /** The pause between polls while notifications arrive, or while only deadlines are awaited. */
@@ -132,12 +132,17 @@ export class RunWaits {
     this.#checkSoon(wait)
   }
 
-  /** Call this after a commit of this engine object. Other members are likely to respond, so polling speeds up. */
-  onWritten(wakeHashes: readonly number[], offers: readonly number[]): void {
+  /**
+   * Call this after a commit of this engine object. Other members are likely to respond, so polling speeds up.
+   * @returns whether a subject had one of the wake hashes.
+   */
+  onWritten(wakeHashes: readonly number[], offers: readonly number[]): boolean {
+    const isAwaited = wakeHashes.some((wakeHash) => this.#byHash.has(wakeHash))
     for (const wakeHash of wakeHashes) this.#onHash(wakeHash, Infinity)
     for (const id of offers) this.#wake(id, Infinity)
     if (wakeHashes.length > 0) this.#pollMs = pollMsMin
     this.#pollLater()
+    return isAwaited
   }
 
   /** Any role may send a notification. A false one only ends waits early. */
@@ -242,8 +247,8 @@ export class RunWaits {
     void this.#checkAll()
   }
 
-  /** The works that are not registered yet, or those that are no longer needed. */
-  get #hasOtherWorks(): boolean {
+  /** Whether a work is not registered yet, or is registered and no longer needed. */
+  get #mustChangeWorks(): boolean {
     if (this.#isListening) return this.#dropped.values().some((wakeHash) => this.offers.ofWork(wakeHash).length > 0)
     return !this.#workHashes.isSubsetOf(this.#registered)
   }
@@ -253,12 +258,12 @@ export class RunWaits {
     if (this.#isChecking) return
     this.#isChecking = true
     try {
-      while (this.#unchecked.size > 0 || this.#hasOtherWorks) {
+      while (this.#unchecked.size > 0 || this.#mustChangeWorks) {
         // Callers that were just answered get the chance to join.
         await new Promise((resolve) => setImmediate(resolve))
         if (this.#isClosed) break
         const waits = [...this.#unchecked.values().take(subjectsPerCheckMax)]
-        if (waits.length > 0 || this.#hasOtherWorks) await this.#check(waits)
+        if (waits.length > 0 || this.#mustChangeWorks) await this.#check(waits)
       }
     } catch (error) {
       this.#onFailed(error)
@@ -281,7 +286,13 @@ export class RunWaits {
     const renewedAtMs = this.#renewedAtMs
     let answer: [number, number[]?]
     try {
-      answer = await ask(intsOrNull(added), intsOrNull(dropped), lockedRunsOf(fresh), locksLines, this.#isListening)
+      answer = await ask(
+        intsOrNull(added),
+        intsOrNull(dropped),
+        lockedRunsOf(runHashesOf(fresh)),
+        locksLines,
+        this.#isListening,
+      )
     } catch (error) {
       // A full disk or a role that only reads cannot register. Each poll then checks the subjects.
       if (added.length === 0) throw error
@@ -344,7 +355,8 @@ export class RunWaits {
     if (isQuiet && this.#shortPollsLeft-- > 0) return
     const wakeHashes = new Set([...polled.flatMap((wait) => wait.wakeHashes), ...this.#workHashes])
     const wanted = wakeHashes.size > polledHashesMax ? null : `{${[...wakeHashes].join()}}`
-    const listeners = this.#isListening ? workers : []
+    // No start is recorded for a listener, or for a worker whose registration has failed.
+    const listeners = workers.filter(({ offer }) => this.#isListening || !this.#registered.has(offer.wakeHash))
     const works = intsOrNull(listeners.map(({ offer }) => offer.wakeHash))
     const [version, nextRunsMs = [], isComplete, found = [], versions = []] = await this.#system.readRuns<
       [number, number[] | undefined, boolean, number[]?, number[]?]
@@ -389,10 +401,8 @@ function isChangedUnderLines(subject: CheckedSubject): boolean {
   return subject.kind === 'ending' || (subject.kind === 'change' && subject.part === undefined)
 }
 
-/** The parameter `locked_runs`, in the order in which writers take these locks. */
-function lockedRunsOf(waits: readonly Wait[]): string | null {
-  const wakeHashes = new Set(waits.flatMap(({ subject }) => ('key' in subject ? wakeHashOf(subject.key) : [])))
-  return wakeHashes.size > lockedRunsMax ? null : `{${[...wakeHashes].sort((left, right) => left - right).join()}}`
+function runHashesOf(waits: readonly Wait[]): number[] {
+  return [...new Set(waits.flatMap(({ subject }) => ('key' in subject ? wakeHashOf(subject.key) : [])))]
 }
 
 function wakeHashesOf(subject: CheckedSubject): number[] {

@@ -1,6 +1,7 @@
 /** The changes of a queue's settings. Like all writes of the store, they are commands of a request. */
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
+import { budgetOfSql } from './budgets-sql.ts'
 import { latestStartSql, nextVersionSql } from './tables-sql.ts'
 
 /** A queue records its endings for longer than it must, so that few calls of `endings` need a write. */
@@ -62,10 +63,10 @@ begin
         insert into @.group_limits values (own.*);
       end if;
     when 'restore-starts' then
-      budget := @.budget_of(old, restored.group_id, clock_ms);
+      budget := ${budgetOfSql('old', 'restored.group_id')};
       budget.starts_ms := restored.starts_ms;
       budget.start_counts := restored.start_counts;
-      perform @.save_tally(given.id, budget, effects.version);
+      perform @.save_tallies(given.id, array[budget], effects.version);
     when 'limit', 'forget' then
       update @.queues
       set ${limitColumns.map(assignmentOf).join(',\n        ')}

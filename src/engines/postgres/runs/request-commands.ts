@@ -1,5 +1,5 @@
 /** Offers and the changes of queues, as commands of a request. */
-import type { Among, Offer, QueueChange, Scope } from '../../../platform/run-store.ts'
+import type { Among, Offer, QueueChange } from '../../../platform/run-store.ts'
 import { packBytes, type Packer } from '../connection/packer.ts'
 import { indexed } from '../system/binary-values.ts'
 import { workHashOf } from './run-wake-hashes.ts'
@@ -19,8 +19,12 @@ export interface Claim {
   readonly listener: number | undefined
   /** The system's time as this process knows it. The server compares it with its clock. */
   readonly sentAtMs: number
-  /** See `KnownOffer.hasMetGroups`. */
-  readonly expectsGroups?: boolean
+  /** See `KnownOffer.slots`. */
+  readonly slots?: number
+  /** It is ordered without a survey. */
+  readonly expectsOrder?: boolean
+  /** It is ordered so that it can look after the lanes. */
+  readonly isReview?: boolean
   /** See `KnownOffer.isOutOfWork`. The server does not get it. */
   readonly wasOutOfWork?: boolean
 }
@@ -30,7 +34,8 @@ const scopeFieldCount = 7
 const packedOthers = new WeakMap<Offer['others'], Buffer>()
 
 /** Packs the fields of the type `offer`. */
-export function packOffer(packer: Packer, { offer, id, listener, sentAtMs }: Claim): void {
+export function packOffer(packer: Packer, claim: Claim): void {
+  const { offer, id, listener, sentAtMs } = claim
   packer.bigint(listener)
   packer.float(offer.nowMs)
   packer.composed(offer.nowMs, packTurnTime)
@@ -42,7 +47,7 @@ export function packOffer(packer: Packer, { offer, id, listener, sentAtMs }: Cla
   // Other workers matter only under limits, so a claim ahead is told by their absence.
   packer.bytes(offer.isAhead === true ? null : othersOf(offer))
   packer.bigint(id)
-  packer.record(scopeFieldCount, offer, packScope)
+  packer.record(scopeFieldCount, claim, packScope)
   packer.int(workHashOf(offer.module))
   packer.bytes(offer.worker)
   packer.bytes(indexed(offer.whilePresent))
@@ -54,14 +59,14 @@ function packTurnTime(packer: Packer, nowMs: number): void {
   packer.rawByte(0xff)
 }
 
-function packScope(packer: Packer, { module, queues, routes }: Scope): void {
+function packScope(packer: Packer, { offer: { module, queues, routes }, slots = 1 }: Claim): void {
   packer.bytes(module)
   packer.bool('only' in queues)
   packer.array(namesOf(queues), packBytes)
   packer.bool('only' in routes)
   packer.array(namesOf(routes), packBytes)
-  // Only the scopes of others have slots and workers.
-  packer.null()
+  packer.float(slots)
+  // Only the scopes of others have workers.
   packer.null()
 }
 

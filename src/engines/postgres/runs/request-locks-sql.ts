@@ -11,20 +11,21 @@
  * Every other request shares the runs' lock, so the settings of queues cannot change under it. It also shares the commit
  * lock and the keys that it requires, so the commit lock excludes all writers of runs.
  *
- * A request begins unordered, and finds out from the tables whether that is enough. If it shares the lines' lock by then,
- * it must not wait for the exclusive one, since two such requests would deadlock. It rolls back instead, and begins again
- * as an ordered request.
+ * A request begins unordered, and finds out from its surveys (`survey-sql.ts`) whether that is enough. If it shares the
+ * lines' lock, it must not wait for the exclusive one, since two such requests would deadlock. It rolls back instead, and
+ * begins again as an ordered request.
  *
  * The order of locks is: the runs' lock, the commit lock, keys (`commit-order-sql.ts`), runs, lines, the log.
  */
 import { commitLock, keyLock, linesLock, runLock, runsLock } from '../system/commit-order-sql.ts'
 import { hasRostersSql } from './rosters-sql.ts'
+import { lastDrawnSql, stampSql } from './tables-sql.ts'
 import { areIdsUnsetSql } from './versions-sql.ts'
 
 export const lockVariables = `
   is_met bool;
   is_alone bool;
-  is_sharing bool;
+  needs_survey bool;
   locked int;
   queued_at timestamptz;
   queued_ms float8;`
@@ -46,48 +47,76 @@ const awaitLock = (lock: string, mode: '' | '_shared'): string => `
     queued_ms := 1000 * date_part('epoch', clock_timestamp() - queued_at);
   end if;`
 
-/** All requests lock keys in the same order. A single key, which is usual, needs no query. */
+/** All requests lock keys in the same order. */
 const shareKeys = `
-  if cardinality(required_keys) > 1 then
-    perform pg_advisory_xact_lock_shared(${commitLock});
+  ignored := pg_advisory_xact_lock_shared(${commitLock});
+  if required_keys is not null then
     perform pg_advisory_xact_lock_shared(lock)
     from unnest(array(select ${keyLock('key')} from unnest(required_keys) key order by 1)) lock;
-  else
-    ignored := pg_advisory_xact_lock_shared(${commitLock})::text
-      || pg_advisory_xact_lock_shared(${keyLock('required_keys[1]')});
   end if;`
 
-/** While there are rosters, every change of the lines must keep them complete. */
-export const takeFirstLocks: string = `
-  if locked_runs is null or attempt > 0 or ${areIdsUnsetSql} then
+const mustBeAloneSql = `locked_runs is null or attempt > 0 or ${areIdsUnsetSql}`
+/** Nearly every request gets its first locks at once, in this one expression. */
+const triesFirstLocksSql = `pg_try_advisory_xact_lock_shared(${runsLock})
+  and pg_try_advisory_xact_lock_shared(${commitLock})
+  and (
+    required_keys is null
+    or cardinality(required_keys) = 1 and pg_try_advisory_xact_lock_shared(${keyLock('required_keys[1]')})
+  )`
+
+const awaitFirstLocks = `
+  if ${mustBeAloneSql} then
     is_alone := true;
+    locked_runs := '{}';
+    stamp := null;
     ${lockRuns}
     if attempt > 0 then
       ignored := pg_advisory_xact_lock(${commitLock});
     end if;
-    ${shareKeys}
   else
     ${awaitLock(runsLock, '_shared')}
-    ${shareKeys}
-    foreach locked in array locked_runs loop
-      ignored := pg_advisory_xact_lock(${runLock('locked')});
-    end loop;
-    if expects_order or ${hasRostersSql} then
-      ${awaitLock(linesLock, '')}
-      is_ordered := true;
+  end if;
+  ${shareKeys}`
+
+/** A client that has seen a later version has read it from another server. */
+const isSurveyedSql = `stamp = ${stampSql} and seen_runs[2] <= ${lastDrawnSql}`
+
+/** While there are rosters, every change of the lines must keep them complete. */
+const awaitLines = (onOrdered: string): string => `
+  if is_alone or expects_order or stamp is null and ${hasRostersSql} then
+    ${awaitLock(linesLock, '')}
+    is_ordered := true;
+    ${onOrdered}
+  else
+    if shares_lines then
+      ${awaitLock(linesLock, '_shared')}
+    end if;
+    stamp := ${stampSql};
+    needs_survey := true;
+    if ${hasRostersSql} then
+      return;
     end if;
   end if;`
 
-/** This and `becomeOrdered` return from their routine if the request must begin again. */
-export const shareLines: string = `
-  ${awaitLock(linesLock, '_shared')}
-  is_sharing := true;
-  if ${hasRostersSql} then
-    return;
+/**
+ * Sets `is_ordered`, or else `needs_survey` and its `stamp` unless the client's is still valid. This and `becomeOrdered`
+ * return from their routine if the request must begin again.
+ */
+export const takeFirstLocks = (onOrdered: string): string => `
+  if ${mustBeAloneSql} or not (${triesFirstLocksSql}) then
+    ${awaitFirstLocks}
+  end if;
+  foreach locked in array locked_runs loop
+    ignored := pg_advisory_xact_lock(${runLock('locked')});
+  end loop;
+  if (stamp is not null and (not shares_lines or pg_try_advisory_xact_lock_shared(${linesLock})) and ${isSurveyedSql})
+    is not true
+  then
+    ${awaitLines(onOrdered)}
   end if;`
 
 export const becomeOrdered: string = `
-  if is_sharing is null then
+  if not shares_lines then
     ${awaitLock(linesLock, '')}
   elsif not pg_try_advisory_xact_lock(${linesLock}) then
     return;

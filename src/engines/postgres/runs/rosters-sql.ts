@@ -16,10 +16,11 @@
  * - `interrupted` is when such a time was last set;
  * - `kept` is how many runs it may list before those that have ended are removed.
  */
-import { asOwner, callerSql } from '../system/commit-order-sql.ts'
+import { asOwner } from '../system/commit-order-sql.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
 import { candidateBlocksSql } from './dead-rows-sql.ts'
 import { isInScopeSql } from './lanes-sql.ts'
+import { refuseReader } from './versions-sql.ts'
 
 /** Each change rewrites the whole roster. A work that needs a larger one goes without. */
 export const rosterEntriesMax = 512
@@ -93,7 +94,7 @@ begin
     order by version desc
     limit 1;
     if not found then
-      roster := (null, ${beginMsSql}, 0, 0, 0, ${rostersIdSql}, kind || sha256(of_module), null, null, null)::@.tallies;
+      roster := (null, ${beginMsSql}, 0, 0, 0, ${rostersIdSql}, kind || sha256(of_module), null, null, null, false)::@.tallies;
     end if;
   end if;
   return roster;
@@ -115,9 +116,7 @@ end $$;
 -- missing is begun again.
 create function @.keep_rosters(is_wanted bool) returns void ${asOwner} as $$
 begin
-  if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
-    raise insufficient_privilege;
-  end if;
+  ${refuseReader}
   if is_wanted <> (${hasRostersSql} is true) then
     perform setval('@.rosters_began', case when is_wanted then (${clockMsSql})::bigint else 0 end);
   end if;

@@ -10,12 +10,14 @@ import { readRoutines } from './read-sql.ts'
 import { requestRoutines } from './request-sql.ts'
 import { rosterRoutines } from './rosters-sql.ts'
 import { searchRoutine } from './search-sql.ts'
+import { surveyRoutines } from './survey-sql.ts'
 import { unorderedClaimRoutines } from './unordered-claim-sql.ts'
 import { versionRoutines } from './versions-sql.ts'
 import { waitRoutines } from './waits-sql.ts'
 import { writeRoutines } from './write-sql.ts'
 
 export const runRoutines: string = [
+  surveyRoutines,
   versionRoutines,
   budgetRoutines,
   deadRowRoutines,

@@ -1,19 +1,20 @@
 /** What the rounds of a request do to runs, as its parameter `run_rounds`. `tables-sql.ts` has the types. */
 import type { Transaction } from '../../../platform/engine.ts'
-import type { PartWrite, RunFacts, RunPut, RunWrite } from '../../../platform/run-store.ts'
+import type { PartWrite, RunFacts, RunWrite } from '../../../platform/run-store.ts'
 import { packBytes, packedArray, type Packer, packInt } from '../connection/packer.ts'
 import { type Claim, type Command, offerFieldCount, packOffer } from './request-commands.ts'
 import { endOffset, wakeHashOf, partHashOf, removalOffset, workHashOf } from './run-wake-hashes.ts'
 import { indexedName } from './run-parameters.ts'
 import { isInLine } from '../../../platform/claims/lines.ts'
 import { packAge, packLane, packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
-import { shapes } from './write-sql.ts'
+import { plainEnds, shapes } from './write-sql.ts'
 
-const fieldCounts = { round: 18, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
-const changeFieldCount = 13
+const fieldCounts = { round: 21, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
+const changeFieldCount = 14
 const shapeEntries = Object.entries(shapes)
+const listNames = [...new Set(Object.values(shapes).flat())]
 /** The server has one table of locks for all its users, with 64 for each connection by default. */
-export const lockedRunsMax = 48
+const lockedRunsMax = 48
 
 /** A claim or a command is executed after the writes of its round, if the conditions of its transaction hold. */
 export interface Commanding extends Transaction {
@@ -39,21 +40,73 @@ export class SharedVersion {
   }
 }
 
-export function packRounds(rounds: readonly Round[]): Buffer {
-  return packedArray(rounds, packRound, fieldCounts.round)
+/** A round, sorted into the lists that the server gets. */
+export interface PreparedRound {
+  readonly changes: Changes | undefined
+  /** The numbers of the transactions that have conditions on keys. */
+  readonly guarded: readonly number[] | undefined
+  readonly length: number
+  readonly claim: Claim | undefined
+  readonly command: Command | undefined
 }
 
-/** The parameter `locked_runs`: the wake hashes of all written runs, in the order of their locks. Null if the request must be alone. */
-export function lockedRunsOf(rounds: readonly Round[]): string | null {
-  const wakeHashes: number[] = []
-  for (const round of rounds)
-    for (const { runs, command } of round) {
-      if (command !== undefined) return null
-      if (runs !== undefined) for (const { key } of runs) wakeHashes.push(wakeHashOf(key))
+export function prepareRound(round: Round): PreparedRound {
+  let changes: Changes | undefined
+  let guarded: number[] | undefined
+  let number = 0
+  for (const { conditions = [], runs = [] } of round) {
+    number++
+    if (conditions.length > 0) guarded = appended(guarded, number)
+    for (const write of runs) {
+      changes ??= new Changes()
+      changes.add(number, write)
     }
+  }
+  const { claim, command } = round[number - 1] as Commanding
+  return { changes, guarded, length: number, claim, command }
+}
+
+/** @param surveys - set if the request has a stamp. */
+export function packRounds(
+  rounds: readonly PreparedRound[],
+  surveys?: { ofOffer(id: number): Buffer | undefined },
+): Buffer {
+  const pack = (packer: Packer, round: PreparedRound): void =>
+    packRound(packer, round, round.claim && surveys?.ofOffer(round.claim.id))
+  return packedArray(rounds, pack, fieldCounts.round)
+}
+
+/** The parameter `locked_runs`: these wake hashes in the order of their locks. Null if they are too many. */
+export function lockedRunsOf(wakeHashes: readonly number[]): string | null {
   if (wakeHashes.length > lockedRunsMax) return null
-  if (wakeHashes.length > 1) wakeHashes.sort((left, right) => left - right)
-  return `{${wakeHashes.join()}}`
+  return `{${wakeHashes.toSorted((left, right) => left - right).join()}}`
+}
+
+/**
+ * The parameters `locked_runs`, `shares_lines` and `expects_order`.
+ * @param expectsSettings - the queues of the writes probably have limits, or a reader of their endings.
+ */
+export function locksOf(
+  rounds: readonly PreparedRound[],
+  expectsSettings: boolean,
+): { readonly lockedRuns: string | null; readonly sharesLines: boolean; readonly beginsOrdered: boolean } {
+  let wakeHashes: number[] = []
+  let hasCommand = false
+  let sharesLines = false
+  for (const { changes, claim, command } of rounds) {
+    if (changes !== undefined) wakeHashes = wakeHashes.concat(changes.runHashes)
+    hasCommand ||= command !== undefined
+    sharesLines ||= changes?.sharesLines === true || (claim !== undefined && claim.expectsOrder !== true)
+  }
+  const { changes, claim } = rounds[0] as PreparedRound
+  // What can be written before the lines' lock is taken shortens the wait of all others.
+  const beginsOrdered =
+    changes === undefined ? expectsSettings || claim?.expectsOrder === true : expectsSettings && !changes.isCountable
+  return {
+    lockedRuns: hasCommand ? null : lockedRunsOf(wakeHashes),
+    sharesLines: sharesLines && !expectsSettings,
+    beginsOrdered,
+  }
 }
 
 interface NumberedWrite {
@@ -68,14 +121,17 @@ interface PlacedPart {
 
 /** The runs of a round that enter one lane. */
 interface Entry {
+  readonly lane: string
   count: number
   /** No other has a lesser age, apart from its key. */
   oldest: PlacedPut
 }
 
 /** The writes of a round, by the statement that executes them. A list without items is unset. */
-class Changes {
+export class Changes {
   readonly writes: NumberedWrite[] = []
+  /** The wake hash of each write's run. */
+  readonly runHashes: number[] = []
   queues: string[] | undefined
   wakeHashes: number[] | undefined
   started: PlacedPut[] | undefined
@@ -91,8 +147,10 @@ class Changes {
   add(transaction: number, write: RunWrite): void {
     const { key, put, parts = [] } = write
     const position = this.writes.push({ transaction, write })
-    if (put !== undefined) this.#addPut(position, write, put)
-    if (write.removes) for (const offset of [0, endOffset, removalOffset]) this.#addHash(wakeHashOf(key) + offset)
+    const wakeHash = wakeHashOf(key)
+    this.runHashes.push(wakeHash)
+    if (put !== undefined) this.#addPut({ position, key, wakeHash, put }, write)
+    if (write.removes) for (const offset of [0, endOffset, removalOffset]) this.#addHash(wakeHash + offset)
     for (const part of parts) {
       this.#addHash(partHashOf(key, part.name))
       if (part.value === undefined) this.deletedParts = appended(this.deletedParts, { position, part })
@@ -100,10 +158,23 @@ class Changes {
     }
   }
 
-  #addPut(position: number, { key, ifVersion }: RunWrite, put: RunPut): void {
+  /** A run that starts as running enters no lane, but a roster must not miss it. */
+  get sharesLines(): boolean {
+    return !this.hasGroups && (this.entries ?? this.started) !== undefined
+  }
+
+  get endsPlainly(): boolean {
+    return this.ended?.length === this.writes.length && this.writes.every(isPlain)
+  }
+
+  /** Whether the limits of its queues can count it after it has been written. */
+  get isCountable(): boolean {
+    return this.endsPlainly || (this.started?.length === this.writes.length && this.started.every(takesNoPlace))
+  }
+
+  #addPut(placed: PlacedPut, { ifVersion }: RunWrite): void {
+    const { wakeHash, put } = placed
     const { facts, input } = put
-    const wakeHash = wakeHashOf(key)
-    const placed = { position, key, wakeHash, put }
     const isLive = facts.state === 'running' || facts.state === 'ready' || facts.state === 'waiting'
     if (!isLive) this.ended = appended(this.ended, placed)
     else if (ifVersion === 0) this.started = appended(this.started, placed)
@@ -124,9 +195,10 @@ class Changes {
     const { facts } = placed.put
     this.hasGroups ||= facts.group !== '' && facts.isExempt !== true
     if (this.hasGroups) return
-    const entry = this.entries?.find(({ oldest }) => isSameLane(oldest.put.facts, facts))
+    const lane = laneNameOf(facts)
+    const entry = this.entries?.find((each) => each.lane === lane)
     if (entry === undefined) {
-      this.entries = appended(this.entries, { count: 1, oldest: placed })
+      this.entries = appended(this.entries, { lane, count: 1, oldest: placed })
       return
     }
     const { dueMs = 0, order } = entry.oldest.put.facts
@@ -139,16 +211,8 @@ class Changes {
   }
 }
 
-function isSameLane(left: RunFacts, right: RunFacts): boolean {
-  return (
-    left.queue === right.queue &&
-    left.module === right.module &&
-    left.route === right.route &&
-    left.priority === right.priority &&
-    left.state === right.state &&
-    left.isInterrupted === right.isInterrupted &&
-    left.isExempt === right.isExempt
-  )
+function laneNameOf({ queue, module, route, priority, state, isInterrupted, isExempt }: RunFacts): string {
+  return `${priority} ${state} ${isInterrupted} ${isExempt} ${module.length} ${route.length} ${module}${route}${queue}`
 }
 
 function appended<Item>(items: Item[] | undefined, item: Item): Item[] {
@@ -157,38 +221,33 @@ function appended<Item>(items: Item[] | undefined, item: Item): Item[] {
   return items
 }
 
-function packRound(packer: Packer, round: Round): void {
-  let changes: Changes | undefined
-  let guarded: number[] | undefined
-  let number = 0
-  for (const { conditions = [], runs = [] } of round) {
-    number++
-    if (conditions.length > 0) guarded = appended(guarded, number)
-    for (const write of runs) {
-      changes ??= new Changes()
-      changes.add(number, write)
-    }
-  }
-  const { claim, command } = round[number - 1] as Commanding
+function packRound(packer: Packer, round: PreparedRound, survey: Buffer | undefined): void {
+  const { changes, guarded, length, claim, command } = round
   if (changes === undefined) for (let field = 0; field < changeFieldCount; field++) packer.null()
   else packChanges(packer, changes)
   packer.record(offerFieldCount, claim, packOffer)
-  packer.flag(claim?.expectsGroups)
+  packer.bytes(survey)
+  packer.flag(claim?.expectsOrder)
+  packer.flag(claim?.isReview)
   packer.bytes(command && JSON.stringify(command))
-  packer.int((claim ?? command) && number)
+  packer.int((claim ?? command) && length)
   packer.array(guarded, packInt)
 }
 
-function shapeOf({ inputs, parts, deletedParts, ended, started, changed }: Changes): string | undefined {
-  const lists = { inputs, parts, deleted_parts: deletedParts, ended, started, changed }
-  let listCount = 0
-  for (const list of Object.values(lists)) if (list !== undefined) listCount++
-  for (const [name, allowed] of shapeEntries) {
-    let allowedCount = 0
-    for (const list of allowed) if (lists[list] !== undefined) allowedCount++
-    if (allowedCount === listCount) return name
-  }
-  return undefined
+function shapeOf(changes: Changes): string | undefined {
+  if (changes.endsPlainly) return plainEnds
+  const used = listNames.filter((list) => changes[list] !== undefined)
+  return shapeEntries.find(([, allowed]) => used.every((list) => allowed.includes(list)))?.[0]
+}
+
+function isPlain({
+  write: { ifVersion = 0, ifOwner, ifNeverStaged, ifParts = [], put, parts },
+}: NumberedWrite): boolean {
+  return ifVersion > 0 && ifParts.length <= 1 && (ifOwner ?? ifNeverStaged ?? put?.input ?? parts?.[0]) === undefined
+}
+
+function takesNoPlace({ put: { facts } }: PlacedPut): boolean {
+  return isInLine(facts) && facts.isInterrupted === undefined
 }
 
 function packChanges(packer: Packer, changes: Changes): void {
@@ -205,9 +264,8 @@ function packChanges(packer: Packer, changes: Changes): void {
   packer.array(changes.parts, packPart, fieldCounts.part)
   packer.array(changes.deletedParts, packPart, fieldCounts.part)
   packer.flag(changes.entersLines)
-  // A run that starts as running enters no lane, but a roster must not miss it.
-  const entries = changes.entries ?? (changes.started && [])
-  packer.array(changes.hasGroups ? undefined : entries, packEntry, fieldCounts.entry)
+  packer.flag(changes.isCountable)
+  packer.array(changes.hasGroups ? undefined : changes.entries, packEntry, fieldCounts.entry)
 }
 
 function packEntry(packer: Packer, { count, oldest }: Entry): void {

@@ -40,6 +40,9 @@ export const runTableNames: readonly string[] = [
 export const latestRecordSql = '(select version from @.run_commits order by version desc limit 1)'
 export const nextVersionSql = "nextval('@.run_versions')"
 export const lastDrawnSql = "pg_sequence_last_value('@.run_versions'::regclass)"
+/** `survey-sql.ts` explains these. */
+export const stampSql = "(@.first_stamp('@.system'::regclass) + pg_sequence_last_value('@.survey_stamp'::regclass))"
+export const newStampSql = "nextval('@.survey_stamp')"
 /** The time of a tally's latest start. */
 export const latestStartSql = 'starts_ms[cardinality(starts_ms)]'
 
@@ -208,7 +211,8 @@ create table @.heads (
 create index on @.heads (lane, place) where wake_ms is null and place is not null;
 create index on @.heads (lane, wake_ms) where wake_ms is not null;
 
--- The turns are indexed by rank. Nothing needs the row after "forget_ms".
+-- The turns are indexed by rank. Nothing needs the row after "forget_ms". Unless "may_have_parked" is set, the limits
+-- have parked no head of the group.
 create table @.tallies (
   version bigint,
   forget_ms float8,
@@ -220,6 +224,7 @@ create table @.tallies (
   starts_ms float8[],
   start_counts int[],
   turns bytea[],
+  may_have_parked bool not null default true,
   primary key (queue, group_id, version)
 ) with (${vacuumed});
 create index on @.tallies (forget_ms) where forget_ms is not null;
@@ -333,10 +338,12 @@ create type @.budget as (
   rate_ms float8,
   started int,
   reserved int,
-  is_changed bool
+  is_changed bool,
+  may_have_parked bool,
+  row_id tid
 );
 -- Candidates compare in the order of a claim. "due_ms" is set in a waiting lane. If "is_last" is set, the pool lacks
--- the rest of the candidate's line.
+-- the rest of the candidate's line. If "has_next" is set, the next head of its lane, if any, was read too.
 create type @.candidate as (
   rank int,
   place bytea,
@@ -346,7 +353,8 @@ create type @.candidate as (
   due_ms float8,
   is_own bool,
   is_head bool,
-  is_last bool
+  is_last bool,
+  has_next bool
 );
 create type @.visit as (
   effects @.run_effects,
@@ -371,10 +379,21 @@ create type @.lane_entry as (
   age bytea,
   due_ms float8
 );
+-- A lane with the number of runs that a claim may take from it.
+create type @.due_lane as (queue bytea, id bytea, rank int, floor bytea, is_waiting bool, count int);
+-- What "survey-sql.ts" has found for an offer. A client reads only the first field.
+create type @.survey as (
+  needs_order bool,
+  lanes @.due_lane[],
+  paused_until_ms float8,
+  parked_until_ms float8,
+  is_idle bool
+);
 -- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is
--- written. "entries" is set if the round shares the lines' lock, and "shape" names its statement ("write-sql.ts").
+-- written. "entries" is null if a run with a group enters a line, and "shape" names its statement ("write-sql.ts").
+-- It "is_countable" if it only ends runs plainly, or starts runs that count for no limit yet.
 -- A round may end with an offer or another command. "commander" is the transaction whose conditions that needs. The
--- "guarded" transactions have conditions on keys.
+-- "guarded" transactions have conditions on keys. A claim that "is_review" also looks after the lanes.
 create type @.request_round as (
   shape text,
   writes @.run_write[],
@@ -388,18 +407,18 @@ create type @.request_round as (
   parts @.run_parts[],
   deleted_parts @.run_parts[],
   enters_lines bool,
+  is_countable bool,
   entries @.lane_entry[],
   offer @.offer,
-  expects_groups bool,
+  survey @.survey,
+  expects_order bool,
+  is_review bool,
   command text,
   commander int,
   guarded int[]
 );
-create type @.due_lane as (queue bytea, id bytea, rank int, floor bytea, is_waiting bool, count int);
 -- An offer that has become idle, with the time at which its worker claims again anyway.
 create type @.idled_offer as (id bigint, work_mark int, retry_ms float8);
--- "turn" is the offer that was woken last, and "own_offers" are those of the writer itself.
-create type @.wakes as (turn bigint, own_offers bigint[], has_notified bool);
 `
 
 export const runTables: string = runs + queues + commits + types + requestTypes

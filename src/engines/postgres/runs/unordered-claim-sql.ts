@@ -7,17 +7,12 @@
  */
 import { stepMsMin } from '../../../platform/system-time.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
-import { finishClaim, firstWakeSql, takeRunsSql } from './claim-sql.ts'
+import { finishClaim, takeRunsSql } from './claim-sql.ts'
 import { candidateBlocksSql, passedBlocksMax, recentBlocks } from './dead-rows-sql.ts'
 import { isInScopeSql } from './lanes-sql.ts'
-import { shareLines } from './request-locks-sql.ts'
-import { isReviewDueSql } from './rosters-sql.ts'
-import { lastDrawnSql, nextVersionSql } from './tables-sql.ts'
-import { standingSql } from './versions-sql.ts'
-import { isAwaitedSql, ofOfferSql } from './waits-sql.ts'
+import { surveyLanes } from './survey-sql.ts'
+import { nextVersionSql } from './tables-sql.ts'
 
-/** A work with more awake lanes is left to an ordered claim, which parks the idle ones. */
-const lanesMax = 32
 /** The search for a lane's due runs may read this many blocks for the lane, and as many for each run. */
 const blocksPerSearch = 3
 const skippedRetryMs = 250
@@ -29,112 +24,108 @@ const dueRunsSql = (lane: string): string => `
     and age < case when ${lane}.is_waiting then offer.now else decode('ffff', 'hex') end
   order by age`
 
-/** Null if the lane needs an order. The turns of another work's groups matter too. */
-const dueCountSql = `case
-  when lane.is_grouped
-    or (select is_limited or greatest(paused_until_ms, held_until_ms) > offer.now_ms from @.queues where id = lane.queue)
-    or (select true from @.lanes other where other.queue = lane.queue and other.is_grouped limit 1)
-    then null
-  else cardinality(array(select true ${dueRunsSql('lane')} limit missing + 1))
-end`
-
 const nextDueSql = `case when lane.is_waiting then (
   select due_ms from @.live_runs where lane = lane.id and line = '' and age >= greatest(lane.floor, offer.now) order by age limit 1
 ) end`
 
-/** It takes no lock: whatever commits afterwards wakes a worker. */
-const lookAtLanes = `
-  select standing.*, awake.*, ${firstWakeSql('@.lanes')}, ${ofOfferSql('is_idle')}
-  into last_version, calm_version, is_unflushed, is_calm, is_absent,
-    lane_count, needs_order, due_lanes, due_count, retry_ms, parked_until_ms, was_idle
-  from (${standingSql}) standing, (
-    select count(*), bool_or(count is null),
-      array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0),
-      coalesce(sum(count), 0), min(next_ms)
-    from (
-      select queue, id, rank, floor, is_waiting,
-        case when ${isInScopeSql('scope', 'lane')} then ${dueCountSql} else 0 end as count,
-        case when ${isInScopeSql('scope', 'lane')} then ${nextDueSql} end as next_ms
-      from @.lanes lane
-      where work_mark = offer.work_mark and wake_ms is null
-      order by queue
-      limit ${lanesMax + 1}
-    ) looked
-  ) awake;`
+/**
+ * One lane of ready runs needs no count, unless the worker asks whether any run is left. A worker without notifications
+ * must also learn whether it has skipped a run, which a listener's poll would find.
+ */
+const needsCountSql = `cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting or offer.runs_max < 0 or offer.listener is null`
 
+/** Sets `shares` to the lanes that have due runs, each with the number that the claim takes from it. */
+const countDueRuns = `
+  blocks := ${candidateBlocksSql};
+  select coalesce(array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0), '{}'),
+    coalesce(sum(count), 0), min(next_ms)
+  into shares, due_count, retry_ms
+  from (
+    select queue, id, rank, floor, is_waiting, ${nextDueSql} as next_ms,
+      cardinality(array(select true ${dueRunsSql('lane')} limit missing + 1)) as count
+    from unnest(survey.lanes) lane
+    offset 0
+  ) counted;
+  if ${candidateBlocksSql} - blocks
+    > ${passedBlocksMax + recentBlocks} + ${blocksPerSearch} * (cardinality(survey.lanes) + due_count)
+  then
+    changes.is_review := true;
+    exit unordered;
+  end if;
+  if cardinality(shares) > 1 then
+    shares := @.shares_of(shares, offer.after_queue, missing);
+    exit unordered when shares is null;
+    is_divided := true;
+  end if;`
+
+/** It lists the runs in the order of the table, so the client sorts them. */
 const takeFromLane = `
-  select taken.*, is_awaited or ${isAwaitedSql('taken.marks')}
-  into taken_runs, taken_marks, is_awaited
-  from (select array_agg(packed) as runs, array_agg(mark) as marks from taken) taken;`
+  with taken as (
+    ${takeRunsSql(
+      `where ctid = any(array(select ctid ${dueRunsSql('due')} limit least(due.count, missing) for update skip locked))`,
+      `(select ${nextVersionSql})`,
+      'null',
+    )}
+  )
+  select missing - count(*), effects.claimed || array_agg(packed), effects.marks || array_agg(mark)
+  into missing, effects.claimed, effects.marks
+  from taken;`
 
-/** The statements of a round's claim. They leave the block `unordered` if it needs an order. */
-export const claimUnordered = (afterStanding: string): string => `
+/** The statements of a round's claim, which shares the lines' lock. They leave the block `unordered` if it needs an order. */
+export const claimUnordered: string = `
   declare
     offer @.offer := changes.offer;
-    scope @.scope := offer.scope;
+    survey @.survey := changes.survey;
     missing int := abs(offer.runs_max);
-    blocks bigint := ${candidateBlocksSql};
-    lane_count int;
-    needs_order bool;
-    due_lanes @.due_lane[];
+    scope @.scope;
+    blocks bigint;
+    shares @.due_lane[];
     due @.due_lane;
     due_count int;
     retry_ms float8;
-    parked_until_ms float8;
-    was_idle bool;
     is_exhausted bool;
     has_room bool;
     is_divided bool;
-    taken_runs bytea[];
-    taken_marks int[];
   begin
-    ${lookAtLanes}
-    ${afterStanding}
-    is_review := ${isReviewDueSql(lastDrawnSql)}
-      or ${candidateBlocksSql} - blocks > ${passedBlocksMax + recentBlocks} + ${blocksPerSearch} * (lane_count + due_count);
-    exit unordered when needs_order
-      or is_review
-      or lane_count > ${lanesMax}
-      or offer.sent_ms > ${clockMsSql} + ${stepMsMin}
-      or parked_until_ms is not null
-        and (parked_until_ms <= greatest(offer.now_ms, ${clockMsSql}) or @.has_future_starts(${clockMsSql}));
-    if due_lanes is not null then
-      if cardinality(due_lanes) > 1 then
-        is_divided := true;
-        due_lanes := @.shares_of(due_lanes, offer.after_queue, missing);
-        exit unordered when due_lanes is null;
-      end if;
-      ${shareLines}
-      foreach due in array due_lanes loop
-        with taken as (
-          ${takeRunsSql(
-            `select ctid as row_id ${dueRunsSql('due')} limit least(due.count, missing) for update skip locked`,
-            `(select ${nextVersionSql})`,
-            'null',
-          )}
-        )
-        ${takeFromLane}
-        missing := missing - coalesce(cardinality(taken_runs), 0);
-        effects.marks := effects.marks || taken_marks;
-        effects.claimed := effects.claimed || taken_runs;
-      end loop;
+    if needs_survey then
+      exit unordered when changes.expects_order or not shares_lines;
+      ${surveyLanes}
+      new_survey := record_send(survey);
+    end if;
+    exit unordered when survey.needs_order or offer.sent_ms > ${clockMsSql} + ${stepMsMin};
+    if coalesce(survey.paused_until_ms, survey.parked_until_ms) is not null then
+      exit unordered when survey.paused_until_ms > offer.now_ms
+        or survey.parked_until_ms <= greatest(offer.now_ms, ${clockMsSql})
+        or survey.parked_until_ms is not null and @.has_future_starts(${clockMsSql});
+    end if;
+    if ${needsCountSql} then
+      ${countDueRuns}
+    end if;
+    foreach due in array coalesce(shares, survey.lanes) loop
+      ${takeFromLane}
+    end loop;
+    if due_count is not null then
       -- It has skipped the runs of other claims. Those may still fail, and another lane may have more than its share.
       if missing > 0 and due_count + missing > abs(offer.runs_max) then
         retry_ms := least(retry_ms, offer.now_ms + case when is_divided then 0 else ${skippedRetryMs} end);
       end if;
+      is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
     end if;
-    is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
     ${finishClaim({
-      version: 'last_version',
+      version: 'coalesce(last_version, seen_runs[1])',
+      retryMs: 'least(retry_ms, survey.parked_until_ms)',
       lastQueue: 'due.queue',
-      beforeNoting: `
-        ${shareLines}
+      flags: '4',
+      wasIdle: 'survey.is_idle',
+      afterNoting: `
+        survey.is_idle := survey.is_idle is not true;
+        new_survey := record_send(survey);
         if has_room then
-          idled := idled || (offer.id, offer.work_mark, least(retry_ms, parked_until_ms, 'Infinity'))::@.idled_offer;
+          idled := idled || (offer.id, offer.work_mark, least(retry_ms, survey.parked_until_ms, 'Infinity'))::@.idled_offer;
         end if;`,
     })}
     if entered is not null and has_room then
-      entered := (select array_agg(entry) from unnest(entered) entry where not ${isInScopeSql('scope', 'entry')});
+      entered := (select array_agg(entry) from unnest(entered) entry where not ${isInScopeSql('(offer.scope)', 'entry')});
     end if;
   end;`
 

@@ -23,10 +23,11 @@
  * The store is *calm* since the last event after which a client's history may be lost, or its request overtaken: a gap
  * in the versions, or a request with an `attempt`. A client that has seen a row since then has passed those checks already.
  */
+import { qualified } from '../../../platform/catalog-sql.ts'
 import { endingsKeptMs } from '../../../platform/run-store.ts'
 import { asOwner, callerSql, runsLock, tidyLock, commitLock } from '../system/commit-order-sql.ts'
 import { byIndex, clockMsSql, hasStandbySql, ownPath, skippedSql } from '../system/settings-sql.ts'
-import { lastDrawnSql, latestRecordSql, nextVersionSql, runTableNames } from './tables-sql.ts'
+import { lastDrawnSql, latestRecordSql, newStampSql, nextVersionSql, runTableNames } from './tables-sql.ts'
 
 /** The log keeps a row for this long, and for this many versions whatever the server's clock says. */
 export const recordsKeptMs = 120_000
@@ -48,25 +49,20 @@ const headBlocksPerTurn = 128
 export const areIdsUnsetSql = `pg_sequence_last_value('@.run_ids'::regclass) is null`
 
 const lastTicketSql = "pg_sequence_last_value('@.last_ticket'::regclass)"
-const refuseReader = `
+export const refuseReader = `
   if not has_table_privilege(${callerSql}, '@.live_runs', 'update') then
     raise insufficient_privilege;
   end if;`
 
 export const versionVariables = `
   last_version bigint;
-  calm_version bigint;
   is_unflushed bool;
   is_version_lost bool;`
-export const latestColumns = `latest.version, coalesce(latest.calm_since, latest.version) as calm_since,
-  latest.is_async and latest.version > seen_runs[1] as is_async`
+export const latestColumns = 'latest.version, latest.is_async and latest.version > seen_runs[1]'
 
-/**
- * The values of `last_version`, `calm_version` and `is_unflushed`, whether the client is calm, and whether one of
- * `required_keys` is absent. A request reads them with its first statement.
- */
+/** The latest row of the log, whether the client is calm, and whether one of `required_keys` is absent. */
 export const standingSql: string = `
-  select ${latestColumns},
+  select latest.version,
     seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
       and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
     required_keys is not null
@@ -80,7 +76,7 @@ const isAbortedSql = `case when seen_runs[3] < pg_snapshot_xmax(pg_current_snaps
   then pg_xact_status(seen_runs[3]::text::xid8) = 'aborted' end`
 
 /**
- * Sets `last_version` and `calm_version`, and `is_unflushed` if the last may not be on disk. Fails if the client has seen
+ * Sets `last_version`, and `is_unflushed` if that may not be on disk. Fails if the client has seen
  * a commit that was lost. After a restart, the gap does not exist until the first write.
  */
 export const findVersion: string = `
@@ -91,7 +87,7 @@ export const findVersion: string = `
         where before > seen_runs[2] and (after < seen_runs[2] or after_record < seen_runs[1] or ${isAbortedSql})
       )
       or (seen_runs[2] > greatest(latest.version, ${lastTicketSql}) or ${isAbortedSql}) and @.has_restarted()
-  into last_version, calm_version, is_unflushed, is_version_lost
+  into last_version, is_unflushed, is_version_lost
   from @.run_commits latest
   order by latest.version desc
   limit 1;
@@ -159,12 +155,13 @@ grant select on @.last_ticket to public;
 select pg_catalog.setval('@.run_versions', ${latestRecordSql}) where ${lastDrawnSql} is null;
 
 -- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. Of two
--- callers at once, the one that sets the sequence last sees the other's ticket.
-create function @.take_ticket() returns bigint ${asOwner} as $$
+-- callers at once, the one that sets the sequence last sees the other's ticket. It may run with any "search_path", since
+-- setting that would cost more than the rest.
+create function @.take_ticket() returns bigint language plpgsql security definer as $$
 declare
-  ticket bigint := ${nextVersionSql};
+  ticket bigint := ${qualified(nextVersionSql)};
 begin
-  while setval('@.last_ticket', ${lastDrawnSql}) < ${lastDrawnSql} loop
+  while ${qualified(`setval('@.last_ticket', ${lastDrawnSql}) < ${lastDrawnSql}`)} loop
   end loop;
   return ticket;
 end $$;
@@ -173,7 +170,7 @@ end $$;
 create function @.raise_versions(above bigint) returns bigint ${asOwner} as $$
 begin
   ${refuseReader}
-  perform pg_advisory_xact_lock(${commitLock}), setval('@.rosters_began', 0);
+  perform pg_advisory_xact_lock(${commitLock}), setval('@.rosters_began', 0), ${newStampSql};
   above := setval('@.run_versions', greatest(above, ${latestRecordSql} + 1, ${lastDrawnSql} + 1));
   insert into @.run_commits (version) values (above);
   return above;

@@ -7,18 +7,17 @@
  */
 import { clockMsSql } from '../system/settings-sql.ts'
 import { countsSql } from './budgets-sql.ts'
-import { fromLaneSql, isLaneSql } from './dead-rows-sql.ts'
-import { findSettings, mustOpenLaneSql } from './lanes-sql.ts'
+import { isLaneSql } from './dead-rows-sql.ts'
+import { findSettings } from './lanes-sql.ts'
 import { endingHash } from './run-wake-hashes.ts'
 import { enrolChanges, hasRostersSql } from './rosters-sql.ts'
 import { nextVersionSql, putColumns } from './tables-sql.ts'
-import { areIdsUnsetSql, standingSql } from './versions-sql.ts'
-import { isAwaitedSql } from './waits-sql.ts'
+import { areIdsUnsetSql } from './versions-sql.ts'
 
 const putNames = Object.keys(putColumns)
 const valueOf = (name: string): string => (name === 'version' ? 'new_version' : `put.${name}`)
-const rowsOf = (source: string): string =>
-  `select ids[put.id], put.mark, put.key, put.long_key, ${putNames.map(valueOf).join(', ')} from ${source} put`
+const rowsOf = (source: string, id = 'ids[put.id]'): string =>
+  `select ${id}, put.mark, put.key, put.long_key, ${putNames.map(valueOf).join(', ')} from ${source} put`
 const isLive = (run: string): string => `${run}.state = any('{ready,running,waiting}')`
 const standingOf = (run: string): string =>
   `(${run}.state, ${run}.queue, ${run}.group_id, ${run}.keeps_slot, ${run}.is_exempt)`
@@ -118,13 +117,15 @@ const removeOldRows = `
     end if;
   end if;`
 
+const leavingMoveSql = (run: string): string => `(${run}.queue, ${run}.group_id, ${countsSql(run, -1)}, true)::@.move`
+
 /** Takes `old` out of its queue's counts and lines. */
 const leaveQueue = `
   if old.queue is distinct from settings.id then
     ${findSettings('old.queue')}
   end if;
   if settings.is_limited or old.line <> '' then
-    moves := moves || (old.queue, old.group_id, ${countsSql('old', -1)}, true)::@.move;
+    moves := moves || ${leavingMoveSql('old')};
   end if;
   if old.lane is not null then
     -- The lane may be parked until a time that only this run has needed.
@@ -219,7 +220,7 @@ const tableWrites = (source = '') => {
       on conflict (run, name) do update
       set version = excluded.version, value = excluded.value`,
     ],
-    deleted_parts: [
+    deletedParts: [
       `delete from @.run_parts
       where ctid = any(array(
         select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
@@ -243,85 +244,124 @@ const tableWrites = (source = '') => {
 
 type List = keyof ReturnType<typeof tableWrites>
 
-/** The lists that each *shape* of a round may have. A round names the first that fits it. */
+/** The lists that each *shape* of a round may have. A round names the first that fits it, or else `plainEnds`. */
 export const shapes: Readonly<Record<string, readonly List[]>> = {
-  ends: ['ended'],
   starts: ['inputs', 'started'],
   steps: ['parts', 'changed'],
-  'steps and ends': ['parts', 'deleted_parts', 'ended', 'changed'],
-  any: ['inputs', 'parts', 'deleted_parts', 'ended', 'started', 'changed'],
+  'steps and ends': ['parts', 'deletedParts', 'ended', 'changed'],
+  any: ['inputs', 'parts', 'deletedParts', 'ended', 'started', 'changed'],
 }
-
-/** Whether a claim may miss the round's runs unless an ordered request puts them into their lines. */
-const lacksLanesSql = `changes.enters_lines and (changes.entries is null or exists (
-  select from unnest(changes.entries) entry
-  where (select ${mustOpenLaneSql('lanes', 'entry')} ${fromLaneSql('entry.queue', 'entry.lane')}) is not false
-))`
 
 function shapedStatement(lists: readonly List[]): string {
   const writes = lists.flatMap((list) => tableWrites('accepted')[list])
   const searches = { ofEnded: lists.includes('started'), ofParts: lists.includes('ended') || lists.includes('changed') }
-  const mayEnterLines = lists.includes('started') || lists.includes('changed')
   return `
-    with checked as materialized (
-      select standing.*, ${hasSettingsSql('changes.queues')} as has_any_settings, ${checkedIdsSql('false', searches)} as ids
-      from (${standingSql}) standing
-    ),
-    accepted as (
+    with accepted as (
       select ids, ${nextVersionSql} as new_version
-      from checked
-      where calm and not absent and has_any_settings is null and 0 < all(ids)
+      from (select ${checkedIdsSql('false', searches)} as ids offset 0) checked
+      where 0 < all(ids)
     ),
     ${writes.map((write, index) => `write_${index} as (\n${write}\n)`).join(',\n')}
-    select version, calm_since, checked.is_async, calm, absent, has_any_settings is true, (select new_version from accepted),
-      is_awaited or ${isAwaitedSql('changes.marks')}, ${mayEnterLines ? lacksLanesSql : 'false'}
-    into last_version, calm_version, is_unflushed, is_calm, is_absent, has_settings, written_version, is_awaited, lacks_lanes
-    from checked;`
+    select new_version into written_version from accepted;`
 }
+
+/** The shape of a round whose writes only end runs, each on the condition of its version, and of one part at most. */
+export const plainEnds = 'plain ends'
+const givenSql = '(changes.writes[array_position(changes.ended_keys, key)])'
+
+const deleteEndedSql = `
+  delete from @.live_runs stored
+  where key = any(changes.ended_keys)
+    and version = ${givenSql}.if_version
+    and state = 'running'
+    and queue = any(changes.queues)
+    and (${hasChangedSql(`(${givenSql}.if_parts[1])`, 'stored.id')}) is not true
+  returning id, key, queue, group_id, state, is_exempt, is_interrupted, keeps_slot`
+const insertEndedSql = `
+  insert into @.ended_runs ${rowsOf('gone, unnest(changes.ended)', 'gone.id')} where put.key = gone.key`
+
+/**
+ * The deletion is its own check, which saves each job a search. If it misses a run, the request must begin again. In
+ * queues with limits, it leaves `moves` for the ordered part of the request.
+ */
+const endPlainly = `
+  declare
+    new_version bigint := ${nextVersionSql};
+    ended_count int;
+  begin
+    if has_settings then
+      with gone as (${deleteEndedSql}), ended as (${insertEndedSql})
+      select count(*), array_agg(${leavingMoveSql('gone')}) filter (where settings.is_limited)
+      into ended_count, moves
+      from gone left join @.queues settings on settings.id = gone.queue;
+    else
+      with gone as (${deleteEndedSql}) ${insertEndedSql};
+      get diagnostics ended_count = row_count;
+    end if;
+    if ended_count < cardinality(changes.writes) then
+      return;
+    end if;
+    written_version := new_version;
+  end;`
 
 /** `written_version` stays null if nothing was written. */
 export const writeUnordered: string = `
+  if changes.shape = '${plainEnds}' then
+    ${endPlainly}
   ${Object.entries(shapes)
-    .map(([name, lists]) => `if changes.shape = '${name}' then ${shapedStatement(lists)}`)
-    .join('\nels')}
+    .map(([name, lists]) => `elsif changes.shape = '${name}' then ${shapedStatement(lists)}`)
+    .join('\n')}
   end if;`
 
 const writeTables = Object.entries(tableWrites())
-  .map(([list, statements]) => `if changes.${list} is not null then\n${statements.join(';\n')};\nend if;`)
+  .map(
+    ([list, statements]) =>
+      `if changes.${list === 'deletedParts' ? 'deleted_parts' : list} is not null then\n${statements.join(';\n')};\nend if;`,
+  )
   .join('\n')
 
 /**
- * Puts the runs of `changes` into their lines, and adds their lanes to `effects`. The request is ordered.
- * @param onHead - statements for a run `entering` that has become the first of its group.
+ * Puts the runs of `changes` into their lines, and adds their lanes to `effects`. The request is ordered. The limits of
+ * its group may have to park a new head, so that adds to `moves`.
  */
-export const enterLines = (version: string, onHead = 'null;'): string => `
+export const enterLines = (version: string): string => `
   declare
+    puts @.live_runs[] := changes.started || changes.changed;
     entering @.live_runs;
     lane @.lanes;
     entered_age bytea;
     woken @.lanes[];
+    grouped_lanes @.lanes[];
+    grouped_ids bytea[];
+    new_heads bytea[];
+    of_group bytea;
   begin
-    foreach entering in array coalesce(changes.started || changes.changed, '{}') loop
+    foreach entering in array coalesce(puts, '{}') loop
       continue when entering.lane is null;
       -- The first of a series of starts has prepared the lane for the younger ones.
       if (entering.lane = lane.id and entering.age >= entered_age) is not true then
         lane := @.enter_lane(entering, ${version});
         entered_age := entering.age;
-      end if;
-      woken := woken || lane;
-      if lane.is_grouped then
-        if @.enter_line(entering, lane, ${version}) then
-          ${onHead}
+        if lane.is_grouped and lane.id = any(grouped_ids) is not true then
+          grouped_ids := grouped_ids || lane.id;
+          grouped_lanes := grouped_lanes || lane;
         end if;
       end if;
+      woken := woken || lane;
     end loop;
     effects.woken := effects.woken || woken;
+    foreach lane in array coalesce(grouped_lanes, '{}') loop
+      new_heads := @.enter_lines(puts, lane, ${version});
+      continue when has_settings is not true;
+      foreach of_group in array new_heads loop
+        moves := moves || (lane.queue, of_group, 0, 0, 0, false)::@.move;
+      end loop;
+    end loop;
   end;`
 
-/** The limits of its group may have to park a new head. */
-const reviewHead = `
-  if has_settings then
-    moves := moves || (entering.queue, entering.group_id, 0, 0, 0, false)::@.move;
+export const applyMoves = (version: string): string => `
+  if moves is not null then
+    effects := @.waking(effects, @.apply_moves(moves, ${version}, ${clockMsSql}));
   end if;`
 
 export const writeRoutines: string = `
@@ -383,7 +423,7 @@ begin
 
   ${writeTables}
   if changes.enters_lines then
-    ${enterLines('new_version', reviewHead)}
+    ${enterLines('new_version')}
   end if;
   ${enrolChanges}
 
@@ -394,10 +434,8 @@ begin
     if lenders is not null then
       moves := moves || @.review_borrowers(lenders, new_version);
     end if;
-    if moves is not null then
-      effects := @.waking(effects, @.apply_moves(moves, new_version, ${clockMsSql}));
-    end if;
   end if;
+  ${applyMoves('new_version')}
   return (
     case when changes.marks is null then effects.version else new_version end, failed, effects.marks || changes.marks,
     effects.woken, null, effects.claimed

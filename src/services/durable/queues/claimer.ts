@@ -45,6 +45,8 @@ export class Claimer {
   readonly #claimSoon: () => void
   /** Undefined once the member no longer has this scope. */
   #terms: Terms | undefined
+  /** No claim has been sent since `setTerms`. */
+  #hasNewTerms = false
   /** Whether a claim may find a run. */
   #isDue = false
   /** The offer of the latest claim, until that is answered. */
@@ -83,6 +85,7 @@ export class Claimer {
 
   setTerms(terms: Terms | undefined): void {
     this.#terms = terms
+    this.#hasNewTerms = true
     this.#wake()
   }
 
@@ -175,6 +178,7 @@ export class Claimer {
       // A job that may be held has not begun, and must not count as if it had.
       marked: isAhead ? [] : (code.workOf(module, queue)?.withSteps ?? []),
       isAhead,
+      isFollowUp: this.#unanswered !== undefined && !this.#hasNewTerms,
     }
   }
 
@@ -182,6 +186,7 @@ export class Claimer {
     const { member } = this.#context
     this.#isDue = false
     this.#hasJobEnded = false
+    this.#hasNewTerms = false
     this.#unanswered = offer
     try {
       this.#onClaimed(offer, await this.#table.claim(offer, queue, (refusal) => this.#onRefused(refusal)))
