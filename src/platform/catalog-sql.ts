@@ -8,7 +8,7 @@ export const catalogPath = 'pg_catalog, pg_temp'
 export const setCatalogPathSql: string = `set local search_path = ${catalogPath};`
 
 /** These need no schema, and accept none. */
-const keywords = '(?:any|array|bigint|coalesce|pg_catalog)\\b'
+const keywords = '(?:any|array|bigint|coalesce|int|pg_catalog)\\b'
 const builtInName = new RegExp(`(?<![.\\w])(?!${keywords})(?:\\w+(?=\\()|pg_\\w+|(?<=::)\\w+)`, 'g')
 /** The `=` of an assignment follows `set` or a comma, and a column. */
 const operator = /(?<!(?:\bset|,) \w+) (<>|[<>]=?|[=+-])(?=\s)/g

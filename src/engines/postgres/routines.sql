@@ -1175,15 +1175,18 @@ grant select, usage on @.run_versions to public;
 grant select on @.last_ticket to public;
 select pg_catalog.setval('@.run_versions', (select version from @.run_commits order by version desc limit 1)) where pg_sequence_last_value('@.run_versions'::regclass) is null;
 
--- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. Of two
--- callers at once, the one that sets the sequence last sees the other's ticket. It may run with any "search_path", since
--- setting that would cost more than the rest.
+-- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. The lock
+-- keeps the sequence from ever going back. It may run with any "search_path", since setting that has a cost.
 create function @.take_ticket() returns bigint language plpgsql security definer as $$
 declare
-  ticket bigint := pg_catalog.nextval('@.run_versions');
+  ticket bigint;
+  ignored pg_catalog.text;
 begin
-  while pg_catalog.setval('@.last_ticket', pg_catalog.pg_sequence_last_value('@.run_versions'::pg_catalog.regclass)) operator(pg_catalog.<) pg_catalog.pg_sequence_last_value('@.run_versions'::pg_catalog.regclass) loop
-  end loop;
+  ignored := pg_catalog.pg_advisory_xact_lock(1128354380, '@.kv'::pg_catalog.regclass::pg_catalog.oid::int);
+  ticket := pg_catalog.setval('@.last_ticket', pg_catalog.nextval('@.run_versions'));
+  raise sqlstate 'CD004';
+  -- This releases the lock before the commit waits for the disk.
+exception when sqlstate 'CD004' then
   return ticket;
 end $$;
 

@@ -21,7 +21,6 @@ export interface Scenario {
    */
   readonly recovery?: 'failover' | 'crash' | 'restart'
   readonly afterwards?: Roles
-  readonly splitsTickets?: boolean
   /** It takes a second or more. */
   readonly isLarge?: true
 }
@@ -151,14 +150,12 @@ export const scenarios = {
     roles: { A: sends(end(1)), B: sends(end(2)) },
     recovery: 'crash',
     afterwards: { A: reads },
-    splitsTickets: true,
   },
   'a restart after two writers': {
     runs: twoRunning,
     roles: { A: sends(end(1)), B: sends(end(2)) },
     recovery: 'restart',
     afterwards: { A: reads },
-    splitsTickets: true,
   },
   'a failover after one writer': {
     runs: { 1: 'running' },
@@ -274,7 +271,7 @@ function* resume(actor: Actor, role: Role): Script {
 
 /** Explores a scenario with all safeguards, or with all but one. */
 export function exploreScenario(name: ScenarioName, removed?: Safeguard): Verdict {
-  const { runs = {}, tables, roles, recovery, afterwards = {}, splitsTickets = false }: Scenario = scenarios[name]
+  const { runs = {}, tables, roles, recovery, afterwards = {} }: Scenario = scenarios[name]
   const mayRecover = recovery !== undefined
   const has = (safeguard: Safeguard): boolean => safeguard !== removed
   const processesOf = (some: Roles, isAfterwards: boolean): Process<World>[] =>
@@ -283,7 +280,7 @@ export function exploreScenario(name: ScenarioName, removed?: Safeguard): Verdic
       isAlive: ({ server }) => server.hasRecovered === isAfterwards,
       start: () => {
         const client = roleName.charCodeAt(0) - 'A'.charCodeAt(0)
-        const actor = { session, client, has, mayRecover, splitsTickets, seen: seenAtFirst }
+        const actor = { session, client, has, mayRecover, seen: seenAtFirst }
         return isAfterwards ? resume(actor, role) : role(actor)
       },
     }))

@@ -41,8 +41,6 @@ export interface Actor {
   readonly has: (safeguard: Safeguard) => boolean
   /** The scenario has a crash, a failover or a restart. Without one, the steps that only serve those are left out. */
   readonly mayRecover: boolean
-  /** Unless this is set, a ticket is stored in one step. Its race is a known limit, which would hide other violations. */
-  readonly splitsTickets: boolean
   seen: Seen
   known?: Known | undefined
 }

@@ -114,7 +114,7 @@ function* applyRuns(actor: Actor, request: Request, call: Call, mode: Mode): Scr
     const outcome = yield* checkStanding(actor, request, call, mode)
     if (outcome !== 'done') return outcome
   } else yield* readStamp(actor, request, call)
-  if (!actor.has('ticket after the write')) call.ticket = yield* drawTicket(actor)
+  if (!actor.has('ticket after the write')) call.ticket = yield* takeTicket(actor)
   for (const round of request.rounds) {
     if (!call.isOrdered) {
       const outcome = yield* round.kind === 'put'
@@ -304,7 +304,7 @@ function* claimUnordered(actor: Actor, claim: Claim, call: Call): Script<Outcome
     survey = { lane: found.lane, isIdle: found.isIdle }
   }
   const { lane, isIdle: wasIdle } = survey
-  const earlyVersion = has('version after the snapshot') ? undefined : yield* drawTicket(actor)
+  const earlyVersion = has('version after the snapshot') ? undefined : yield* drawVersion(actor)
   // A listener does not count.
   const hasDueRuns =
     claim.isListener === true ||
@@ -372,20 +372,22 @@ function* claimOrdered(actor: Actor, claim: Claim, call: Call): Script {
   if (found.claimed !== undefined) call.marks.push(`change ${found.claimed.key}`)
 }
 
-function drawTicket(actor: Actor): Script<number> {
-  return statement(actor, 'draws its ticket', {}, (session) => session.nextVersion())
+function drawVersion(actor: Actor): Script<number> {
+  return statement(actor, 'draws a version', {}, (session) => session.nextVersion())
 }
 
-/** The rest of `take_ticket`. */
-function* storeTicket(actor: Actor): Script {
-  if (!actor.splitsTickets)
-    return yield* statement(actor, 'sets last_ticket', {}, (session) => session.setLastTicket(session.server.lastDrawn))
-  for (;;) {
-    const drawn = yield* statement(actor, 'reads the last version', {}, ({ server }) => server.lastDrawn)
-    yield* statement(actor, `sets last_ticket to ${drawn}`, {}, (session) => session.setLastTicket(drawn))
-    if (!actor.has('ticket loop')) return
-    if (yield* statement(actor, 'compares it', {}, ({ server }) => drawn >= server.lastDrawn)) return
-  }
+/** `take_ticket`, which its lock makes one step. */
+function ticketOf(session: Session): number {
+  const ticket = session.nextVersion()
+  session.setLastTicket(ticket)
+  return ticket
+}
+
+function* takeTicket(actor: Actor): Script<number> {
+  if (actor.has('ticket lock')) return yield* statement(actor, 'takes its ticket', {}, ticketOf)
+  const ticket = yield* drawVersion(actor)
+  yield* statement(actor, `sets last_ticket to ${ticket}`, {}, (session) => session.setLastTicket(ticket))
+  return ticket
 }
 
 /** The worst choice for liveness: the turn never moves on. */
@@ -413,7 +415,8 @@ function* commit(actor: Actor, request: Request, call: Call): Script<boolean> {
   if (isRecorded) {
     const locks: Locks = has('log lock') ? { log: 'exclusive' } : {}
     const record = yield* statement(actor, 'records its commit', locks, (session) => {
-      const version = call.ticket ?? session.nextVersion()
+      const takesTicket = mayRecover && (!call.hasRestarted || !has('no ticket beside a new gap'))
+      const version = call.ticket ?? (takesTicket ? ticketOf(session) : session.nextVersion())
       const woken = call.isOrdered && call.hasEntered ? firstIdleOffer(session) : undefined
       const notifies = isAwaited(actor, session, call.marks) || (woken ?? client) !== client
       const calmSince = request.isFence && has('fence ends the calm') ? version + 1 : latestRecord(session).calmSince
@@ -427,10 +430,7 @@ function* commit(actor: Actor, request: Request, call: Call): Script<boolean> {
     isAsync = record.isAsync && !call.hasRestarted
     notified = record.woken
   }
-  if (call.hasWritten && mayRecover) {
-    call.ticket ??= yield* drawTicket(actor)
-    if (!call.hasRestarted || !has('no ticket beside a new gap')) yield* storeTicket(actor)
-  }
+  if (call.hasWritten && mayRecover) call.ticket ??= yield* takeTicket(actor)
   if (request.fails === 'before its commit') {
     yield* statement(actor, 'fails, and rolls back', {}, (session) => session.rollBack())
     return false

@@ -55,7 +55,7 @@ const plantedBugs: Record<Safeguard, readonly [ScenarioName, violation: string]>
   'writer flushes': ['a crash after an asynchronous commit', notDurable],
   'reader flushes': ['a crash after an asynchronous commit', notDurable],
   'ticket after the write': ['a failover after two writers', unnoticedLoss],
-  'ticket loop': ['a restart after two writers', wrongRefusal],
+  'ticket lock': ['a restart after two writers', wrongRefusal],
   'transaction check': ['a failover after one writer', unnoticedLoss],
   'ending is ordered': ['two endings and their reader', missedEnding],
   'cursor from the endings': ['an ending and its reader, beside another recorded commit', missedEnding],
@@ -70,8 +70,6 @@ const plantedBugs: Record<Safeguard, readonly [ScenarioName, violation: string]>
 
 /** What goes wrong even with all safeguards. */
 const limits: Partial<Record<ScenarioName, string>> = {
-  // The server must crash between two turns of the loop in `take_ticket`. The refused member starts again, and loses nothing.
-  'a crash beside two writers': wrongRefusal,
   // The wake-up follows the commit. A listener's poll finds the run instead.
   'a start whose connection breaks after the commit': workerSleeps,
   // A reader knows no transaction, so it misses the loss if a later ticket survives. A synchronous standby loses nothing.

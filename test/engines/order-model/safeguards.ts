@@ -38,7 +38,7 @@ export type Safeguard =
   | 'writer flushes'
   | 'reader flushes'
   | 'ticket after the write'
-  | 'ticket loop'
+  | 'ticket lock'
   | 'transaction check'
   | 'transaction check before the gap'
   | 'no ticket beside a new gap'

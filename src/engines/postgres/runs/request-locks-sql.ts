@@ -15,7 +15,7 @@
  * lines' lock, it must not wait for the exclusive one, since two such requests would deadlock. It rolls back instead, and
  * begins again as an ordered request.
  *
- * The order of locks is: the runs' lock, the commit lock, keys (`commit-order-sql.ts`), runs, lines, the log.
+ * The order of locks is: the runs' lock, the commit lock, keys (`commit-order-sql.ts`), runs, lines, the log, the ticket.
  */
 import { commitLock, keyLock, linesLock, runLock, runsLock } from '../system/commit-order-sql.ts'
 import { hasRostersSql } from './rosters-sql.ts'

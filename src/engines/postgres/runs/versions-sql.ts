@@ -25,7 +25,7 @@
  */
 import { qualified } from '../../../platform/catalog-sql.ts'
 import { endingsKeptMs } from '../../../platform/run-store.ts'
-import { asOwner, callerSql, runsLock, tidyLock, commitLock } from '../system/commit-order-sql.ts'
+import { asOwner, callerSql, runsLock, ticketLock, tidyLock, commitLock } from '../system/commit-order-sql.ts'
 import { byIndex, clockMsSql, hasStandbySql, ownPath, skippedSql } from '../system/settings-sql.ts'
 import { lastDrawnSql, latestRecordSql, newStampSql, nextVersionSql, runTableNames } from './tables-sql.ts'
 
@@ -154,15 +154,18 @@ grant select, usage on @.run_versions to public;
 grant select on @.last_ticket to public;
 select pg_catalog.setval('@.run_versions', ${latestRecordSql}) where ${lastDrawnSql} is null;
 
--- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. Of two
--- callers at once, the one that sets the sequence last sees the other's ticket. It may run with any "search_path", since
--- setting that would cost more than the rest.
+-- Call it after the request's last write, so that the write-ahead log has the transaction before its ticket. The lock
+-- keeps the sequence from ever going back. It may run with any "search_path", since setting that has a cost.
 create function @.take_ticket() returns bigint language plpgsql security definer as $$
 declare
-  ticket bigint := ${qualified(nextVersionSql)};
+  ticket bigint;
+  ignored pg_catalog.text;
 begin
-  while ${qualified(`setval('@.last_ticket', ${lastDrawnSql}) < ${lastDrawnSql}`)} loop
-  end loop;
+  ignored := ${qualified(`pg_advisory_xact_lock(${ticketLock})`)};
+  ticket := ${qualified(`setval('@.last_ticket', ${nextVersionSql})`)};
+  raise sqlstate 'CD004';
+  -- This releases the lock before the commit waits for the disk.
+exception when sqlstate 'CD004' then
   return ticket;
 end $$;
 

@@ -28,6 +28,7 @@ export const tidyLock: string = `1128354376, ${space}`
 export const logLock: string = `1128354377, ${space}`
 export const linesLock: string = `1128354378, ${space}`
 export const upgradeLock: string = `1128354379, ${space}`
+export const ticketLock: string = `1128354380, ${space}`
 /** The lock of the runs with this wake hash. It is odd, unlike that of any key. */
 export function runLock(mark: string): string {
   return `(${space}::bigint << 32 # ${mark} | 1)`
