@@ -414,8 +414,8 @@ export interface Ending {
 export type Subject =
   /**
    * The offer, whose claim has just returned fewer than `runsMax` runs, may get another run or an earlier `retryInMs`
-   * than in that claim. It is the same object. A new run wakes about one of the workers that wait for it, each in turn.
-   * If that one does not claim it, the others learn of it within about a second.
+   * than in that claim. It is the same object. New runs wake about as many of the waiting workers as they need, each
+   * in turn. If those do not claim a run, the others learn of it within about a second.
    */
   | { readonly kind: 'work'; readonly offer: Offer }
   /** The run is finished or absent, or was given an input after this version. */

@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { expanded } from '../../src/engines/postgres/connection/database.ts'
 import { bytes, failsWith } from '../conformance/engine-assertions.ts'
 import { changeOf, done, hourMs, keysOf, workerKey } from '../conformance/run-store-bed.ts'
+import { furtherVariant } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { editRoutine } from './fixtures/routines.ts'
@@ -97,7 +98,7 @@ describe('the surveys of PostgreSQL', needsPostgres, () => {
       await change(bed)
     })
 
-    it(`would miss ${name} if the stamp stayed the same`, async () => {
+    it(`would miss ${name} if the stamp stayed the same`, furtherVariant, async () => {
       await using bed = await PostgresRunBed.on(server)
       await editRoutine(server, bed.engine, 'apply_runs', /pg_sequence_last_value\(\S+survey_stamp'::regclass\)/g, '0')
       await runJobs(bed, 'first')

@@ -4370,15 +4370,14 @@ begin
                 return;
               end if;
               exit unordered when is_accounted or has_settings and changes.is_countable is null;
-              if changes.enters_lines then
-                lacks_lanes := has_settings or changes.entries is null or not shares_lines;
-                if not lacks_lanes then
-                  lacks_lanes := exists (
-                    select from unnest(changes.entries) entry
-                    where (select (not lanes.is_grouped and entry.age < lanes.floor
-                      or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
-                  );
-                end if;
+              -- A run that starts as running enters no lane, but a roster must not miss it.
+              lacks_lanes := (changes.enters_lines or changes.started is not null) and (has_settings or not shares_lines);
+              if changes.enters_lines and not lacks_lanes then
+                lacks_lanes := changes.entries is null or exists (
+                  select from unnest(changes.entries) entry
+                  where (select (not lanes.is_grouped and entry.age < lanes.floor
+                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+                );
               end if;
             end if;
             if changes.shape = 'plain ends' then

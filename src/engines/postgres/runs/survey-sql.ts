@@ -47,11 +47,10 @@ export const surveyWrites: string = `
   ) settings;
   ${restartUnlessUsual}
   exit unordered when is_accounted or has_settings and changes.is_countable is null;
-  if changes.enters_lines then
-    lacks_lanes := has_settings or changes.entries is null or not shares_lines;
-    if not lacks_lanes then
-      lacks_lanes := ${lacksLanesSql};
-    end if;
+  -- A run that starts as running enters no lane, but a roster must not miss it.
+  lacks_lanes := (changes.enters_lines or changes.started is not null) and (has_settings or not shares_lines);
+  if changes.enters_lines and not lacks_lanes then
+    lacks_lanes := changes.entries is null or ${lacksLanesSql};
   end if;`
 
 /** Sets `survey` for `offer`. The turns of another work's groups matter too. */

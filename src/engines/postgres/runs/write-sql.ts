@@ -2,7 +2,7 @@
  * The writes of runs: starts, steps, ends and removals.
  *
  * A round is a check of its conditions, and a statement for each table that it writes. An unordered request joins those
- * that it needs into one statement, which writes nothing unless every write concerns only its own rows. Otherwise
+ * that it needs into one statement, which is kept only if every write concerns only its own rows. Otherwise
  * `change_runs` executes them one by one, sorts out refused writes, and keeps the counts of limits.
  */
 import { clockMsSql } from '../system/settings-sql.ts'
