@@ -1,3 +1,4 @@
+/** Which writes may wait for a later request, and for how long. The tests give the time, so none of them waits. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { OutcomePauses, outcomePauseMsMax } from './outcome-pauses.ts'
