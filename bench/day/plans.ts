@@ -137,7 +137,7 @@ export const PLANS: Readonly<Record<string, Plan>> = {
       { what: 'CPU time for a job, at that pace', load: PLAIN_STEADY, field: 'cpuMs' },
       PLAIN_BACKLOG,
       {
-        ...withClaimAhead(PLAIN_BACKLOG, { PostgreSQL: { atLeast: 1.1 }, SQLite: { atLeast: 1.1, goal: 1.5 } }),
+        ...withClaimAhead(PLAIN_BACKLOG, { PostgreSQL: { atLeast: 1.5 }, SQLite: { atLeast: 1.1, goal: 1.5 } }),
         best: { of: ['BullMQ'], bounds: { PostgreSQL: { atLeast: 0.75, goal: 1.5 } } },
         alsoBest: { of: [BATCHING], bounds: { PostgreSQL: { atLeast: 0.4, goal: 1 } } },
       },
