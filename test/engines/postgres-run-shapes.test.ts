@@ -1,6 +1,6 @@
 /** A late job reads about as many blocks as an early one, in every shape of work, with and without an old snapshot. */
 import assert from 'node:assert/strict'
-import { after, before, describe, it, type TestContext } from 'node:test'
+import { after, before, describe, it } from 'node:test'
 import { RunWaits } from '../../src/engines/postgres/runs/postgres-run-waits.ts'
 import type { Offer, QueueLimits, RunFacts } from '../../src/platform/run-store.ts'
 import { changeOf, done, hourMs, scopeOf } from '../conformance/run-store-bed.ts'
@@ -8,8 +8,8 @@ import { makeLinesBusyAtTimes } from '../support/busy-lines.ts'
 import { isThorough, sample } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
-import { until } from '../support/until.ts'
 import { jobsOf, shapes } from './fixtures/job-shapes.ts'
+import { listen } from './fixtures/listening.ts'
 import { forcedRosters, holdSnapshot } from './fixtures/old-snapshot.ts'
 import { editRoutine } from './fixtures/routines.ts'
 
@@ -46,7 +46,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
     for (const hasSnapshot of isThorough ? [true, false] : [true])
       it(`passes no earlier jobs ${hasSnapshot ? 'beside' : 'without'} an old snapshot in ${JSON.stringify(shape)}`, async (t) => {
         await using bed = await PostgresRunBed.on(server)
-        await listen(t, bed)
+        await listen(t, bed.engine)
         const { queues = 1, works = 1, priorities = 1 } = shape
         const runJobs = await jobsOf(shape, bed, {
           write: (...runs) => bed.write(...runs),
@@ -67,7 +67,7 @@ describe('a job on PostgreSQL', needsPostgres, () => {
 
   it('wakes each idle worker in turn, among the dead rows of their offers', async (t) => {
     await using bed = await PostgresRunBed.on(server)
-    await listen(t, bed)
+    await listen(t, bed.engine)
     await using _snapshot = await holdSnapshot(server)
     for (const edit of forcedRosters) await editRoutine(server, bed.engine, ...edit)
     const workers = ['w1', 'w2', 'w3']
@@ -207,10 +207,3 @@ describe('a job on PostgreSQL', needsPostgres, () => {
       assert(beside < 2.4 * alone, `${alone} blocks became ${beside}`)
     })
 })
-
-/** The store keeps the offers only of an engine that gets notifications. */
-async function listen(t: TestContext, bed: PostgresRunBed): Promise<void> {
-  const { mock } = t.mock.method(RunWaits.prototype, 'setListening')
-  await bed.engine.grantLease({ ttlMs: 60_000 })
-  await until(() => mock.calls.some((call) => call.arguments[0]))
-}

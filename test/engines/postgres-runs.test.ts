@@ -12,13 +12,13 @@ import type { Commanding } from '../../src/engines/postgres/runs/run-rounds.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/postgres-run-waits.ts'
 import { writeRunsSql } from '../../src/engines/postgres/keys/write-queue.ts'
 import { CardumenError } from '../../src/base/cardumen-error.ts'
-import type { Engine } from '../../src/platform/engine.ts'
 import { bytes, failsWith, within } from '../conformance/engine-assertions.ts'
 import { changeOf, done, hourMs, keysOf, scopeOf, workerKey } from '../conformance/run-store-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { requireStandbys, waitingCommits } from '../support/postgres-standbys.ts'
 import { until } from '../support/until.ts'
+import { listen } from './fixtures/listening.ts'
 import { countFlushes, editRoutine } from './fixtures/routines.ts'
 
 const isWrite = (request: Buffer): boolean => request.includes('.write_')
@@ -60,12 +60,6 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   /** A write that waits for no pause is sent meanwhile. */
   const roundTrip = (): Promise<unknown> => shared.sql('select')
-
-  async function listen(t: TestContext, engines: readonly Engine[]): Promise<void> {
-    const { mock } = t.mock.method(RunWaits.prototype, 'setListening')
-    for (const engine of engines) await engine.grantLease({ ttlMs: 60_000 })
-    await until(() => mock.calls.filter((call) => call.arguments[0]).length === engines.length)
-  }
 
   for (const group of ['', 'ann'])
     it(`a run${group && ' of a group'} loses the slot that its older row has for its key`, async () => {
@@ -406,7 +400,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   it('a wait that begins after a writer has looked for waits is checked after its commit', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
-    await listen(t, [bed.other])
+    await listen(t, bed.other)
     const version = await bed.write(bed.creation('a'))
     await editRoutine(shared, bed.engine, 'take_ticket', /begin/, '$& perform pg_advisory_xact_lock(7);')
     await using obstacle = await holding(shared, bed, 'select pg_advisory_xact_lock(7)')
@@ -540,7 +534,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   it('each new run wakes one idle worker, in turn, and none that is full or gone', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
-    await listen(t, [bed.other])
+    await listen(t, bed.other)
     const { mock } = t.mock.method(RunWaits.prototype, 'onNotified')
     await bed.engine.put('gone', bytes(''))
     for (const worker of ['w1', 'w2', 'w3', 'full']) await bed.claim({ worker })
@@ -559,7 +553,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   it('a worker is no longer woken for a scope that it has given up, and keeps its others', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
-    await listen(t, [bed.other])
+    await listen(t, bed.other)
     await bed.claim({ queues: { only: ['other'] } })
     for (const routes of [{ except: [] }, { only: ['old'] }, { except: ['new'] }, { except: [] }, { only: ['old'] }]) {
       await bed.claim({ queues: { except: ['other'] }, routes })
@@ -570,7 +564,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   it('a claim is unlimited only if notifications arrive and its queues have no limits', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
-    await listen(t, [bed.other])
+    await listen(t, bed.other)
     await bed.start({ a: {} })
     assert.equal((await bed.other.runs.claim(bed.offer())).isUnlimited, true)
     assert.equal((await bed.store.claim(bed.offer())).isUnlimited, undefined)
@@ -581,7 +575,7 @@ describe('runs on PostgreSQL', needsPostgres, () => {
 
   it('only the end of an awaited run is notified', async (t) => {
     await using bed = await PostgresRunBed.on(shared)
-    await listen(t, [bed.other])
+    await listen(t, bed.other)
     const { mock } = t.mock.method(RunWaits.prototype, 'onNotified')
     const version = await bed.write(bed.creation('a'), bed.creation('b'))
     const waiting = bed.other.runs.until({ kind: 'end', key: 'a', version }, bed.signal)

@@ -1,24 +1,20 @@
 /** The requests that workers on PostgreSQL do without, and that no run waits because of that. */
 import assert from 'node:assert/strict'
-import { after, before, describe, it, type TestContext } from 'node:test'
-import { OutcomePauses } from '../../src/engines/postgres/runs/outcome-pauses.ts'
+import { after, before, describe, it } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { Pacing } from '../../src/engines/postgres/runs/pacing.ts'
 import { RunWaits } from '../../src/engines/postgres/runs/postgres-run-waits.ts'
 import { linesLock } from '../../src/engines/postgres/system/commit-order-sql.ts'
 import { expanded } from '../../src/engines/postgres/connection/database.ts'
-import type { Engine } from '../../src/platform/engine.ts'
 import pg from 'pg'
 import { within } from '../conformance/engine-assertions.ts'
 import { changeOf, done, hourMs, keysOf } from '../conformance/run-store-bed.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
 import { until } from '../support/until.ts'
+import { listen } from './fixtures/listening.ts'
+import { holdSnapshot } from './fixtures/old-snapshot.ts'
 import { editRoutine } from './fixtures/routines.ts'
-
-async function listen(t: TestContext, engine: Engine): Promise<void> {
-  const { mock } = t.mock.method(RunWaits.prototype, 'setListening')
-  await engine.grantLease({ ttlMs: 60_000 })
-  await until(() => mock.calls.some((call) => call.arguments[0]))
-}
 
 describe('on PostgreSQL', needsPostgres, () => {
   let server: TestPostgres
@@ -94,7 +90,7 @@ describe('on PostgreSQL', needsPostgres, () => {
     await using bed = await PostgresRunBed.on(server)
     await bed.start({ a: { state: 'running' }, b: {} })
     const outcome = changeOf(await bed.read('a'), done)
-    t.mock.method(OutcomePauses.prototype, 'dueAtMs', (_: unknown, nowMs: number) => nowMs + hourMs, { times: 1 })
+    t.mock.method(Pacing.prototype, 'onAdded', (_: unknown, nowMs: number) => nowMs + hourMs, { times: 1 })
     const ending = bed.write(outcome)
     assert.equal((await bed.read('a')).facts.state, 'running')
     await within(Promise.all([ending, bed.store.claim(bed.offer())]), 'the request')
@@ -110,11 +106,44 @@ describe('on PostgreSQL', needsPostgres, () => {
       const version = await bed.write(bed.creation('a', { state: 'running' }), bed.creation('b', { state: 'running' }))
       const waiting = bed[waiter].runs.until({ kind: 'end', key: 'b', version }, bed.signal)
       await until(async () => (await bed.countOf('@.run_waits')) === 1)
-      const { mock } = t.mock.method(OutcomePauses.prototype, 'onAwaited')
+      const { mock } = t.mock.method(Pacing.prototype, 'onAnswered')
       await bed.change('a', done)
-      assert.equal(mock.callCount(), 0)
       await Promise.all([bed.change('b', done), waiting])
-      assert.equal(mock.callCount(), 1)
+      assert.deepEqual(
+        mock.calls.map((call) => call.arguments[0].isAwaited),
+        [false, true],
+      )
+    })
+
+  it('a worker learns how long the runs of its claim have waited', async (t) => {
+    await using bed = await PostgresRunBed.on(server)
+    await bed.start({ a: {}, b: {} })
+    const { mock } = t.mock.method(Pacing.prototype, 'onAnswered')
+    await bed.claim({ nowMs: bed.pastMs + 70 })
+    assert.partialDeepStrictEqual(mock.calls[0]?.arguments[0], { claimedCount: 2, waitedMs: 70 })
+  })
+
+  it('a job that has finished while the jobs of a claim began shares the next request', async (t) => {
+    await using bed = await PostgresRunBed.on(server)
+    await bed.start({ a: {}, b: {} })
+    const ends = (await bed.store.claim(bed.offer())).runs.map((run) => () => bed.write(changeOf(run, done)))
+    const [first, second] = ends as [() => Promise<number>, () => Promise<number>]
+    const { mock } = t.mock.method(Pacing.prototype, 'onAnswered')
+    // A job is concluded in the turn after the one in which its function has returned.
+    await Promise.all([first(), nextTurn().then(nextTurn).then(second)])
+    assert.equal(mock.callCount(), 1)
+  })
+
+  for (const hasSnapshot of [false, true])
+    it(`a review of a plain backlog is ordered ${hasSnapshot ? 'beside' : 'only beside'} an old snapshot`, async (t) => {
+      await using bed = await PostgresRunBed.on(server)
+      await listen(t, bed.engine)
+      await bed.fill(1_000, () => ({}))
+      await bed.claim({ runsMax: 1 })
+      await using _snapshot = hasSnapshot ? await holdSnapshot(server) : undefined
+      const recordCount = await bed.countOf('@.run_commits')
+      for (let claims = 0; claims < 99; claims++) await bed.claim({ runsMax: 10 })
+      assert.equal((await bed.countOf('@.run_commits')) > recordCount, hasSnapshot)
     })
 
   it('a worker without notifications learns of a plain start although it cannot register', async (t) => {

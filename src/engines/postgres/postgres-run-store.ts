@@ -51,8 +51,10 @@ import type { RunWaits } from './runs/postgres-run-waits.ts'
 import { countQuery, findQuery, searchOf } from './runs/search-sql.ts'
 
 const queuesPerQuery = 1_000
-/** Only an ordered claim may raise a floor, park a lane or begin a roster. So one follows this many others. */
-const claimsPerReview = 30
+/** One in so many claims is a review (`unordered-claim-sql.ts`). Primes keep the reviews from always meeting one scope. */
+const claimsPerReview = 31
+/** One in so many is ordered even if it finds no reason. Otherwise a floor would never pass the entries that wait for a vacuum. */
+const claimsPerOrderedReview = 17 * claimsPerReview
 const orderedClaimsMax = 8
 
 interface Found {
@@ -76,8 +78,8 @@ export interface RunStoreParts {
 export class PostgresRunStore implements RunStore {
   readonly #engine: RunStoreParts
   readonly #batches = new ReadBatches<object, Found>((asked) => this.#read(asked))
-  /** The first claim is a review, so that short-lived workers make some too. */
-  #claimsUntilReview = 0
+  /** Those that were answered. The first is an ordered review, so that short-lived workers make some too. */
+  #claimCount = 0
 
   constructor(engine: RunStoreParts) {
     this.#engine = engine
@@ -215,7 +217,7 @@ export class PostgresRunStore implements RunStore {
   async #claimFor(callers: readonly Caller[], offer: Offer, known: KnownOffer): Promise<void> {
     const { waits, system, writes, time, onTime } = this.#engine
     const sentMs = monotonicMs()
-    const isReview = this.#claimsUntilReview <= 0
+    const isReview = this.#claimCount % claimsPerReview === 0
     known.isSpreading ||= offer.hasMoreRoom === true
     if (offer.isAhead !== true) known.slots = known.isSpreading ? 1 : Math.max(known.slots, offer.runsMax)
     const transaction: Commanding = {
@@ -227,7 +229,7 @@ export class PostgresRunStore implements RunStore {
         listener: waits.listener,
         sentAtMs: time.nowMs(),
         wasOutOfWork: known.isOutOfWork,
-        expectsOrder: isReview || known.orderedClaimsLeft > 0,
+        expectsOrder: this.#claimCount % claimsPerOrderedReview === 0 || known.orderedClaimsLeft > 0,
         isReview,
         slots: known.slots,
       },
@@ -237,7 +239,7 @@ export class PostgresRunStore implements RunStore {
     if (offer.isFollowUp !== true) known.wokenVersion = 0
     try {
       const { answer, claimed, needsOrder } = await writes.add({ transaction, sizeBytes: 0 }, (done) => done, true)
-      this.#claimsUntilReview = isReview ? claimsPerReview : this.#claimsUntilReview - 1
+      this.#claimCount++
       const { version, retryMs, end, count, hasLimits, isExhausted, isUnsorted, engineMs } = claimAnswerOf(answer)
       if (engineMs !== undefined) onTime({ sentMs, engineMs, receivedMs: monotonicMs() })
       known.claimedVersion = version ?? system.seenRecord

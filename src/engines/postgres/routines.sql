@@ -1469,6 +1469,18 @@ begin
   return lanes;
 end $$;
 
+-- Whether a snapshot keeps many of the runs that have left a lane without groups. The first search clears all others.
+create function @.has_dead_runs(of_lane @.due_lane) returns bool language plpgsql as $$
+declare
+  entries bigint;
+begin
+  for search in 1 .. 2 loop
+    entries := pg_stat_get_xact_tuples_returned(to_regclass('@.live_runs_lane_line_age_idx'));
+    perform from @.live_runs where lane = of_lane.id and line = '' and age >= of_lane.floor order by age limit 1;
+  end loop;
+  return pg_stat_get_xact_tuples_returned(to_regclass('@.live_runs_lane_line_age_idx')) - entries > 16;
+end $$;
+
 -- For how many versions a lane that is now created or parked must not be deleted or parked again.
 create function @.grace_of(of_queue bytea, of_lane bytea) returns bigint language plpgsql as $$
 declare
@@ -4337,297 +4349,297 @@ begin
     end if;
   end if;
   foreach changes in array run_rounds loop
-    <<round>>
     declare
       written_version bigint;
+      ended_count int;
       lacks_lanes bool;
       is_accounted bool;
       moves @.move[];
       failed int[];
       new_survey bytea;
     begin
-      if is_ordered is null then
-        <<unordered>>
-        begin
+      <<unordered>>
+      begin
+        if is_ordered or needs_survey then
+          exit unordered when is_ordered;
           if changes.writes is not null then
-            if needs_survey then
-              select standing.*, settings.*
-              into last_version, is_calm, is_absent, has_settings, is_accounted
-              from (
-                select latest.version,
-                  seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
-                  and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
-                  required_keys is not null
-                  and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
-                from @.run_commits latest
-                order by latest.version desc
-                limit 1) standing, (
-                  select bool_or(is_limited or followed_until_ms is not null) is true, bool_or(keep_slot or followed_until_ms is not null)
-                  from @.queues
-                  where id = any(changes.queues)
-                ) settings;
-              if (is_calm and not is_absent) is not true then
-                return;
-              end if;
-              exit unordered when is_accounted or has_settings and changes.is_countable is null;
-              -- A run that starts as running enters no lane, but a roster must not miss it.
-              lacks_lanes := (changes.enters_lines or changes.started is not null) and (has_settings or not shares_lines);
-              if changes.enters_lines and not lacks_lanes then
-                lacks_lanes := changes.entries is null or exists (
-                  select from unnest(changes.entries) entry
-                  where (select (not lanes.is_grouped and entry.age < lanes.floor
-                    or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
-                );
-              end if;
+            select standing.*, settings.*
+            into last_version, is_calm, is_absent, has_settings, is_accounted
+            from (
+              select latest.version,
+                seen_runs[1] between coalesce(latest.calm_since, latest.version) and latest.version
+                and (select id = system_id and closed is null and incarnation = @.planned_incarnation() from @.system limit 1) as calm,
+                required_keys is not null
+                and cardinality(array(select true from @.kv where k = any(required_keys))) < cardinality(required_keys) as absent
+              from @.run_commits latest
+              order by latest.version desc
+              limit 1) standing, (
+                select bool_or(is_limited or followed_until_ms is not null) is true, bool_or(keep_slot or followed_until_ms is not null)
+                from @.queues
+                where id = any(changes.queues)
+              ) settings;
+            if (is_calm and not is_absent) is not true then
+              return;
             end if;
-            if changes.shape = 'plain ends' then
-              declare
-                new_version bigint := nextval('@.run_versions');
-                ended_count int;
-              begin
-                if has_settings then
-                  with gone as (
-                    delete from @.live_runs stored
-                    where key = any(changes.ended_keys)
-                      and version = (changes.writes[array_position(changes.ended_keys, key)]).if_version
-                      and state = 'running'
-                      and queue = any(changes.queues)
-                      and (((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).version <> coalesce((select version from @.run_parts where run = stored.id and name = ((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).name), 0)) is not true
-                    returning id, key, queue, group_id, state, is_exempt, is_interrupted, keeps_slot), ended as (
-                      insert into @.ended_runs select gone.id, put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from gone, unnest(changes.ended) put where put.key = gone.key)
-                  select count(*), array_agg((gone.queue, gone.group_id, case when settings.is_limited and gone.state = 'running' and gone.is_exempt is null then -1 else 0 end, case when settings.is_limited and gone.state = 'ready' and gone.is_interrupted and gone.is_exempt is null then -1 else 0 end, case when settings.is_limited and (case when settings.keep_slot then gone.keeps_slot
-                    else gone.state = 'waiting' and gone.is_interrupted and gone.is_exempt is null end) then -1 else 0 end, true)::@.move) filter (where settings.is_limited)
-                  into ended_count, moves
-                  from gone left join @.queues settings on settings.id = gone.queue;
-                else
-                  with gone as (
-                    delete from @.live_runs stored
-                    where key = any(changes.ended_keys)
-                      and version = (changes.writes[array_position(changes.ended_keys, key)]).if_version
-                      and state = 'running'
-                      and queue = any(changes.queues)
-                      and (((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).version <> coalesce((select version from @.run_parts where run = stored.id and name = ((changes.writes[array_position(changes.ended_keys, key)]).if_parts[1]).name), 0)) is not true
-                    returning id, key, queue, group_id, state, is_exempt, is_interrupted, keeps_slot)
-                  insert into @.ended_runs select gone.id, put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from gone, unnest(changes.ended) put where put.key = gone.key;
-                  get diagnostics ended_count = row_count;
-                end if;
-                if ended_count < cardinality(changes.writes) then
-                  return;
-                end if;
-                written_version := new_version;
-              end;
-            elsif changes.shape = 'starts' then
-              with accepted as (
-                select ids, nextval('@.run_versions') as new_version
-                from (select array(
-                  select coalesce(stored.id, nextval('@.run_ids')) * case
-                    when given.if_version <> coalesce(stored.version, 0)
-                      or given.needs_run and stored.id is null
-                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
-                      or given.if_parts is not null
-                      then 0
-                    when false
-                      or stored.state <> 'running'
-                      or stored.queue <> all(changes.queues)
-                      or given.removes
-                      or given.replaces_input
-                      then -1
-                    else 1
-                  end
-                  from unnest(changes.writes) given
-                  left join lateral (
-                    select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
-                  ) stored on true
-                ) as ids offset 0) checked
-                where 0 < all(ids)
-              ),
-                write_0 as (
-                  insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
-                ),
-                write_1 as (
-                  insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
-                )
-              select new_version into written_version from accepted;
-            elsif changes.shape = 'steps' then
-              with accepted as (
-                select ids, nextval('@.run_versions') as new_version
-                from (select array(
-                  select coalesce(stored.id, 0) * case
-                    when given.if_version <> coalesce(stored.version, 0)
-                      or given.needs_run and stored.id is null
-                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
-                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
-                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
-                      then 0
-                    when false
-                      or stored.state <> 'running'
-                      or stored.queue <> all(changes.queues)
-                      or given.removes
-                      or given.replaces_input
-                      then -1
-                    else 1
-                  end
-                  from unnest(changes.writes) given
-                  left join lateral (
-                    select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
-                  ) stored on true
-                ) as ids offset 0) checked
-                where 0 < all(ids)
-              ),
-                write_0 as (
-                  insert into @.run_parts
-                  select ids[run], new_version, name, long_name, value
-                  from accepted, unnest(changes.parts)
-                  on conflict (run, name) do update
-                  set version = excluded.version, value = excluded.value
-                ),
-                write_1 as (
-                  update @.live_runs run
-                  set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
-                  from accepted, unnest(changes.changed) put,
-                    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
-                  where run.ctid = stored.row_id
-                )
-              select new_version into written_version from accepted;
-            elsif changes.shape = 'steps and ends' then
-              with accepted as (
-                select ids, nextval('@.run_versions') as new_version
-                from (select array(
-                  select coalesce(stored.id, 0) * case
-                    when given.if_version <> coalesce(stored.version, 0)
-                      or given.needs_run and stored.id is null
-                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
-                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
-                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
-                      then 0
-                    when false
-                      or stored.state <> 'running'
-                      or stored.queue <> all(changes.queues)
-                      or given.removes
-                      or given.replaces_input
-                      then -1
-                    else 1
-                  end
-                  from unnest(changes.writes) given
-                  left join lateral (
-                    select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
-                  ) stored on true
-                ) as ids offset 0) checked
-                where 0 < all(ids)
-              ),
-                write_0 as (
-                  insert into @.run_parts
-                  select ids[run], new_version, name, long_name, value
-                  from accepted, unnest(changes.parts)
-                  on conflict (run, name) do update
-                  set version = excluded.version, value = excluded.value
-                ),
-                write_1 as (
-                  delete from @.run_parts
-                  where ctid = any(array(
-                    select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
-                    from accepted, unnest(changes.deleted_parts) given
-                  ))
-                ),
-                write_2 as (
-                  delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
-                ),
-                write_3 as (
-                  insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
-                ),
-                write_4 as (
-                  update @.live_runs run
-                  set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
-                  from accepted, unnest(changes.changed) put,
-                    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
-                  where run.ctid = stored.row_id
-                )
-              select new_version into written_version from accepted;
-            elsif changes.shape = 'any' then
-              with accepted as (
-                select ids, nextval('@.run_versions') as new_version
-                from (select array(
-                  select coalesce(stored.id, nextval('@.run_ids')) * case
-                    when given.if_version <> coalesce(stored.version, 0)
-                      or given.needs_run and stored.id is null
-                      or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
-                      or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
-                      or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
-                      or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
-                      then 0
-                    when false
-                      or stored.state <> 'running'
-                      or stored.queue <> all(changes.queues)
-                      or given.removes
-                      or given.replaces_input
-                      then -1
-                    else 1
-                  end
-                  from unnest(changes.writes) given
-                  left join lateral (
-                    select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
-                  ) stored on true
-                ) as ids offset 0) checked
-                where 0 < all(ids)
-              ),
-                write_0 as (
-                  insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
-                ),
-                write_1 as (
-                  insert into @.run_parts
-                  select ids[run], new_version, name, long_name, value
-                  from accepted, unnest(changes.parts)
-                  on conflict (run, name) do update
-                  set version = excluded.version, value = excluded.value
-                ),
-                write_2 as (
-                  delete from @.run_parts
-                  where ctid = any(array(
-                    select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
-                    from accepted, unnest(changes.deleted_parts) given
-                  ))
-                ),
-                write_3 as (
-                  delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
-                ),
-                write_4 as (
-                  insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
-                ),
-                write_5 as (
-                  insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
-                ),
-                write_6 as (
-                  update @.live_runs run
-                  set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
-                  from accepted, unnest(changes.changed) put,
-                    lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
-                  where run.ctid = stored.row_id
-                )
-              select new_version into written_version from accepted;
+            exit unordered when is_accounted or has_settings and changes.is_countable is null;
+            -- A run that starts as running enters no lane, but a roster must not miss it.
+            lacks_lanes := (changes.enters_lines or changes.started is not null) and (has_settings or not shares_lines);
+            if changes.enters_lines and not lacks_lanes then
+              lacks_lanes := changes.entries is null or exists (
+                select from unnest(changes.entries) entry
+                where (select (not lanes.is_grouped and entry.age < lanes.floor
+                  or lanes.wake_ms is not null and (not lanes.is_waiting or entry.due_ms < lanes.wake_ms)) from @.lanes where queue = entry.queue and id between entry.lane and entry.lane order by id desc limit 1) is not false
+              );
             end if;
-            exit unordered when written_version is null;
-            effects.marks := effects.marks || changes.marks;
-            exit unordered when lacks_lanes or has_settings;
-            entered := entered || changes.entries;
           end if;
-          if changes.commander is not null then
-            declare
-              offer @.offer := changes.offer;
-              survey @.survey := changes.survey;
-              missing int := abs(offer.runs_max);
-              scope @.scope;
-              blocks bigint;
-              shares @.due_lane[];
-              due @.due_lane;
-              due_count int;
-              retry_ms float8;
-              is_exhausted bool;
-              has_room bool;
-              is_divided bool;
-            begin
+        end if;
+        if changes.shape = 'plain ends' and has_settings is not true then
+          written_version := nextval('@.run_versions');
+          with gone as (
+            delete from @.live_runs
+            where key = any(changes.ended_keys)
+              and state = 'running'
+              and (select true from @.run_parts where run = id and name = changes.absent_part) is null
+            returning id, key, version, queue)
+          insert into @.ended_runs select gone.id, put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, written_version, put.details from gone, unnest(changes.ended) put
+          where put.key = gone.key and put.version = gone.version and put.queue = gone.queue;
+          get diagnostics ended_count = row_count;
+          if ended_count < cardinality(changes.ended_keys) then
+            return;
+          end if;
+          effects.marks := effects.marks || changes.marks;
+        elsif changes.writes is not null then
+          if changes.shape = 'starts' then
+            with accepted as (
+              select ids, nextval('@.run_versions') as new_version
+              from (select array(
+                select coalesce(stored.id, nextval('@.run_ids')) * case
+                  when given.if_version <> coalesce(stored.version, 0)
+                    or given.needs_run and stored.id is null
+                    or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                    or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                    or given.if_parts is not null
+                    then 0
+                  when false
+                    or stored.state <> 'running'
+                    or stored.queue <> all(changes.queues)
+                    or given.removes
+                    or given.replaces_input
+                    then -1
+                  else 1
+                end
+                from unnest(changes.writes) given
+                left join lateral (
+                  select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
+                ) stored on true
+              ) as ids offset 0) checked
+              where 0 < all(ids)
+            ),
+              write_0 as (
+                insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
+              ),
+              write_1 as (
+                insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
+              )
+            select new_version into written_version from accepted;
+          elsif changes.shape = 'steps' then
+            with accepted as (
+              select ids, nextval('@.run_versions') as new_version
+              from (select array(
+                select coalesce(stored.id, 0) * case
+                  when given.if_version <> coalesce(stored.version, 0)
+                    or given.needs_run and stored.id is null
+                    or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                    or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                    or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                    or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                    then 0
+                  when false
+                    or stored.state <> 'running'
+                    or stored.queue <> all(changes.queues)
+                    or given.removes
+                    or given.replaces_input
+                    then -1
+                  else 1
+                end
+                from unnest(changes.writes) given
+                left join lateral (
+                  select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
+                ) stored on true
+              ) as ids offset 0) checked
+              where 0 < all(ids)
+            ),
+              write_0 as (
+                insert into @.run_parts
+                select ids[run], new_version, name, long_name, value
+                from accepted, unnest(changes.parts)
+                on conflict (run, name) do update
+                set version = excluded.version, value = excluded.value
+              ),
+              write_1 as (
+                update @.live_runs run
+                set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
+                from accepted, unnest(changes.changed) put,
+                  lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+                where run.ctid = stored.row_id
+              )
+            select new_version into written_version from accepted;
+          elsif changes.shape = 'steps and ends' then
+            with accepted as (
+              select ids, nextval('@.run_versions') as new_version
+              from (select array(
+                select coalesce(stored.id, 0) * case
+                  when given.if_version <> coalesce(stored.version, 0)
+                    or given.needs_run and stored.id is null
+                    or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                    or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                    or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                    or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                    then 0
+                  when false
+                    or stored.state <> 'running'
+                    or stored.queue <> all(changes.queues)
+                    or given.removes
+                    or given.replaces_input
+                    then -1
+                  else 1
+                end
+                from unnest(changes.writes) given
+                left join lateral (
+                  select id, version, state, owner, queue from @.live_runs where key = given.key offset 0
+                ) stored on true
+              ) as ids offset 0) checked
+              where 0 < all(ids)
+            ),
+              write_0 as (
+                insert into @.run_parts
+                select ids[run], new_version, name, long_name, value
+                from accepted, unnest(changes.parts)
+                on conflict (run, name) do update
+                set version = excluded.version, value = excluded.value
+              ),
+              write_1 as (
+                delete from @.run_parts
+                where ctid = any(array(
+                  select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
+                  from accepted, unnest(changes.deleted_parts) given
+                ))
+              ),
+              write_2 as (
+                delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
+              ),
+              write_3 as (
+                insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
+              ),
+              write_4 as (
+                update @.live_runs run
+                set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
+                from accepted, unnest(changes.changed) put,
+                  lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+                where run.ctid = stored.row_id
+              )
+            select new_version into written_version from accepted;
+          elsif changes.shape = 'any' then
+            with accepted as (
+              select ids, nextval('@.run_versions') as new_version
+              from (select array(
+                select coalesce(stored.id, nextval('@.run_ids')) * case
+                  when given.if_version <> coalesce(stored.version, 0)
+                    or given.needs_run and stored.id is null
+                    or given.if_owner is not null and (stored.state = 'running' and stored.owner = given.if_owner) is not true
+                    or given.if_never_staged and pg_sequence_last_value('@.staged_position_seq') is not null
+                    or given.if_parts is not null and given.if_parts[1].version <> coalesce((select version from @.run_parts where run = stored.id and name = given.if_parts[1].name), 0)
+                    or (cardinality(given.if_parts) > 1) is true and @.have_parts_changed(stored.id, given.if_parts)
+                    then 0
+                  when false
+                    or stored.state <> 'running'
+                    or stored.queue <> all(changes.queues)
+                    or given.removes
+                    or given.replaces_input
+                    then -1
+                  else 1
+                end
+                from unnest(changes.writes) given
+                left join lateral (
+                  select id, version, state, owner, queue from @.live_runs where key = given.key union all select id, version, state, owner, queue from @.ended_runs where key = given.key limit 1
+                ) stored on true
+              ) as ids offset 0) checked
+              where 0 < all(ids)
+            ),
+              write_0 as (
+                insert into @.run_inputs select ids[run], new_version, input from accepted, unnest(changes.inputs)
+              ),
+              write_1 as (
+                insert into @.run_parts
+                select ids[run], new_version, name, long_name, value
+                from accepted, unnest(changes.parts)
+                on conflict (run, name) do update
+                set version = excluded.version, value = excluded.value
+              ),
+              write_2 as (
+                delete from @.run_parts
+                where ctid = any(array(
+                  select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
+                  from accepted, unnest(changes.deleted_parts) given
+                ))
+              ),
+              write_3 as (
+                delete from @.live_runs where key = any(changes.ended_keys) and exists (select from accepted)
+              ),
+              write_4 as (
+                insert into @.ended_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.ended) put
+              ),
+              write_5 as (
+                insert into @.live_runs select ids[put.id], put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, new_version, put.details from accepted, unnest(changes.started) put
+              ),
+              write_6 as (
+                update @.live_runs run
+                set started_at_ms = put.started_at_ms, at_ms = put.at_ms, ordinal = put.ordinal, due_ms = put.due_ms, deadline_ms = put.deadline_ms, expires_ms = put.expires_ms, attempt = put.attempt, priority = put.priority, work_mark = put.work_mark, is_interrupted = put.is_interrupted, keeps_slot = put.keeps_slot, is_exempt = put.is_exempt, state = put.state, module = put.module, function_name = put.function_name, route = put.route, queue = put.queue, group_id = put.group_id, long_group = put.long_group, lane = put.lane, line = put.line, age = put.age, owner = put.owner, pin = put.pin, flag = put.flag, failure = put.failure, tags = put.tags, tag_marks = put.tag_marks, is_marked = put.is_marked, claim_label = put.claim_label, version = new_version, details = put.details
+                from accepted, unnest(changes.changed) put,
+                  lateral (select ctid as row_id from @.live_runs where key = put.key offset 0) stored
+                where run.ctid = stored.row_id
+              )
+            select new_version into written_version from accepted;
+          elsif changes.shape = 'plain ends' then
+            written_version := nextval('@.run_versions');
+            with gone as (
+              delete from @.live_runs
+              where key = any(changes.ended_keys)
+                and state = 'running'
+                and (select true from @.run_parts where run = id and name = changes.absent_part) is null
+              returning id, key, version, queue, group_id, state, is_exempt, is_interrupted, keeps_slot),
+              ended as (
+                insert into @.ended_runs select gone.id, put.mark, put.key, put.long_key, put.started_at_ms, put.at_ms, put.ordinal, put.due_ms, put.deadline_ms, put.expires_ms, put.attempt, put.priority, put.work_mark, put.is_interrupted, put.keeps_slot, put.is_exempt, put.state, put.module, put.function_name, put.route, put.queue, put.group_id, put.long_group, put.lane, put.line, put.age, put.owner, put.pin, put.flag, put.failure, put.tags, put.tag_marks, put.is_marked, put.claim_label, written_version, put.details from gone, unnest(changes.ended) put
+                where put.key = gone.key and put.version = gone.version and put.queue = gone.queue returning 1)
+            select (select count(*) from ended), array_agg((gone.queue, gone.group_id, case when settings.is_limited and gone.state = 'running' and gone.is_exempt is null then -1 else 0 end, case when settings.is_limited and gone.state = 'ready' and gone.is_interrupted and gone.is_exempt is null then -1 else 0 end, case when settings.is_limited and (case when settings.keep_slot then gone.keeps_slot
+              else gone.state = 'waiting' and gone.is_interrupted and gone.is_exempt is null end) then -1 else 0 end, true)::@.move) filter (where settings.is_limited)
+            into ended_count, moves
+            from gone left join @.queues settings on settings.id = gone.queue;
+            if ended_count < cardinality(changes.ended_keys) then
+              return;
+            end if;
+          end if;
+          exit unordered when written_version is null;
+          effects.marks := effects.marks || changes.marks;
+          exit unordered when lacks_lanes or has_settings;
+          entered := entered || changes.entries;
+        end if;
+        if changes.commander is not null then
+          declare
+            offer @.offer := changes.offer;
+            survey @.survey := changes.survey;
+            missing int := abs(offer.runs_max);
+            scope @.scope;
+            blocks bigint;
+            shares @.due_lane[];
+            due @.due_lane;
+            due_count int;
+            retry_ms float8;
+            is_exhausted bool;
+            has_room bool;
+            is_divided bool;
+          begin
+            if needs_survey or changes.needs_count or changes.is_review or not survey.is_simple or offer.sent_ms > floor(date_part('epoch', clock_timestamp()) * 1000) + 1000 then
               if needs_survey then
                 exit unordered when changes.expects_order or not shares_lines;
                 scope := offer.scope;
@@ -4667,6 +4679,9 @@ begin
                 if (is_calm and not is_absent) is not true then
                   return;
                 end if;
+                survey.is_simple := not survey.needs_order
+                  and not (cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting is true)
+                  and coalesce(survey.paused_until_ms, survey.parked_until_ms) is null;
                 new_survey := record_send(survey);
               end if;
               exit unordered when survey.needs_order or offer.sent_ms > floor(date_part('epoch', clock_timestamp()) * 1000) + 1000;
@@ -4674,11 +4689,15 @@ begin
                 exit unordered when survey.paused_until_ms > offer.now_ms
                 or survey.parked_until_ms <= greatest(offer.now_ms, floor(date_part('epoch', clock_timestamp()) * 1000))
                 or survey.parked_until_ms is not null and @.has_future_starts(floor(date_part('epoch', clock_timestamp()) * 1000));
+                retry_ms := survey.parked_until_ms;
               end if;
-              if cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting or offer.runs_max < 0 or offer.listener is null then
+              if changes.is_review then
+                exit unordered when cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting is true or @.has_dead_rows(offer.work_mark) or @.has_dead_runs(survey.lanes[1]);
+              end if;
+              if cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting is true or changes.needs_count then
                 blocks := (pg_stat_get_xact_blocks_fetched('@.live_runs'::regclass) + pg_stat_get_xact_blocks_fetched('@.heads'::regclass));
                 select coalesce(array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0), '{}'),
-                  coalesce(sum(count), 0), min(next_ms)
+                  coalesce(sum(count), 0), least(retry_ms, min(next_ms))
                 into shares, due_count, retry_ms
                 from (
                   select queue, id, rank, floor, is_waiting, case when lane.is_waiting then (
@@ -4704,35 +4723,37 @@ begin
                   is_divided := true;
                 end if;
               end if;
-              foreach due in array coalesce(shares, survey.lanes) loop
-                with taken as (
-                  update @.live_runs run
-                  set state = 'running',
-                    owner = offer.worker,
-                    lane = null,
-                    line = null,
-                    age = null,
-                    is_interrupted = null,
-                    deadline_ms = null,
-                    version = (select nextval('@.run_versions')),
-                    keeps_slot = case when is_exempt then keeps_slot when key = any(null::bytea[]) then true end,
-                    claim_label = offer.label,
-                    is_marked = function_name = any(offer.marked)
-                  where ctid = any(array(select ctid
-                    from @.live_runs
-                    where lane = due.id and line = '' and age >= due.floor
-                      and age < case when due.is_waiting then offer.now else decode('ffff', 'hex') end
-                    order by age limit least(due.count, missing) for update skip locked))
-                  returning mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
-                    run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
-                      when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
-                      else ''
-                    end)) as packed
-                )
-                select missing - count(*), effects.claimed || array_agg(packed), effects.marks || array_agg(mark)
-                into missing, effects.claimed, effects.marks
-                from taken;
-              end loop;
+            end if;
+            foreach due in array coalesce(shares, survey.lanes) loop
+              with taken as (
+                update @.live_runs run
+                set state = 'running',
+                  owner = offer.worker,
+                  lane = null,
+                  line = null,
+                  age = null,
+                  is_interrupted = null,
+                  deadline_ms = null,
+                  version = (select nextval('@.run_versions')),
+                  keeps_slot = case when is_exempt then keeps_slot when key = any(null::bytea[]) then true end,
+                  claim_label = offer.label,
+                  is_marked = function_name = any(offer.marked)
+                where ctid = any(array(select ctid
+                  from @.live_runs
+                  where lane = due.id and line = '' and age >= due.floor
+                    and age < case when due.is_waiting then offer.now else decode('ffff', 'hex') end
+                  order by age limit least(due.count, missing) for update skip locked))
+                returning mark, record_send(row(coalesce(run.long_key, run.key), run.version, (select input from @.run_inputs where run_inputs.run = run.id), run.details,
+                  run.claim_label, run.is_marked, run.state, run.module, run.function_name, run.route, run.queue, coalesce(run.long_group, run.group_id), run.priority, run.ordinal, run.started_at_ms, run.at_ms, run.due_ms, run.owner, run.is_interrupted, run.keeps_slot, run.is_exempt, run.deadline_ms, run.expires_ms, run.pin, run.tags, run.flag, run.attempt, run.failure, case
+                    when exists (select from @.run_parts part where part.run = run.id offset 0) then @.claimed_parts(run.id)
+                    else ''
+                  end)) as packed
+              )
+              select missing - count(*), effects.claimed || array_agg(packed), effects.marks || array_agg(mark)
+              into missing, effects.claimed, effects.marks
+              from taken;
+            end loop;
+            if missing > 0 or survey.is_idle or due_count is not null then
               if due_count is not null then
                 -- It has skipped the runs of other claims. Those may still fail, and another lane may have more than its share.
                 if missing > 0 and due_count + missing > abs(offer.runs_max) then
@@ -4746,21 +4767,23 @@ begin
                 survey.is_idle := survey.is_idle is not true;
                 new_survey := record_send(survey);
                 if has_room then
-                  idled := idled || (offer.id, offer.work_mark, least(retry_ms, survey.parked_until_ms, 'Infinity'))::@.idled_offer;
+                  idled := idled || (offer.id, offer.work_mark, coalesce(retry_ms, 'Infinity'))::@.idled_offer;
                 end if;
               end if;
-              effects.answer := float8send(coalesce(last_version, seen_runs[1])) || float8send(coalesce(least(retry_ms, survey.parked_until_ms), 'Infinity'))
-              || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
-              || int4send((is_exhausted is true)::int + 4);
               if entered is not null and has_room then
                 entered := (select array_agg(entry) from unnest(entered) entry where not (entry.module = (offer.scope).module and (entry.queue = any((offer.scope).queues)) = (offer.scope).has_only_queues
                   and (entry.route = any((offer.scope).routes)) = (offer.scope).has_only_routes));
               end if;
-            end;
-          end if;
-          round_answers := round_answers || record_send(row(failed, written_version, effects.answer, new_survey));
-          exit round;
-        end;
+            end if;
+            effects.answer := float8send(coalesce(last_version, seen_runs[1])) || float8send(coalesce(retry_ms, 'Infinity'))
+            || int4send(coalesce(cardinality(effects.claimed), 0)) || int4send(abs(offer.runs_max) - missing)
+            || int4send((is_exhausted is true)::int + 4);
+          end;
+        end if;
+        round_answers := round_answers || record_send(row(failed, written_version, effects.answer, new_survey));
+        continue;
+      end;
+      if is_ordered is null then
         if not shares_lines then
           if not pg_try_advisory_xact_lock(1128354378, '@.kv'::regclass::oid::int) then
             is_met := true;
@@ -4955,6 +4978,10 @@ begin
       run_rounds, required_keys, locked_runs, stamp, shares_lines,
       expects_order, is_busy);
     answer := applied.answer;
+    -- Nothing follows the commit, which the end of the call then makes.
+    if answer is not null and applied.entered is null and applied.idled is null and applied.is_async is not true then
+      return;
+    end if;
     exit when answer is not null;
     rollback;
     -- It begins again as an ordered request, and if it was one, alone.

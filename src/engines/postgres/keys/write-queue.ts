@@ -16,25 +16,25 @@ import type { Transaction } from '../../../platform/engine.ts'
 import type { News, Span } from '../../engine-thread.ts'
 import { monotonicMs } from '../../monotonic.ts'
 import { type Waiting, WaitingWrites } from '../../waiting-writes.ts'
-import { Fields, recordOf } from '../connection/binary-records.ts'
+import { Fields } from '../connection/binary-records.ts'
 import type { Database } from '../connection/database.ts'
 import { packWakeHashes } from './key-wake-hashes.ts'
 import { isPassing } from '../connection/postgres-failure.ts'
-import { Contention } from '../runs/contention.ts'
 import { offerIdMin } from '../runs/known-offers.ts'
 import { KnownSurveys, needsOrder } from '../runs/known-surveys.ts'
-import { OutcomePauses } from '../runs/outcome-pauses.ts'
 import { mayOvertakeClaim } from '../runs/merged-claims.ts'
-import { type ClaimedRun, claimedRunOf } from '../runs/run-columns.ts'
+import { Pacing } from '../runs/pacing.ts'
 import {
   type Commanding,
   concernsRuns,
   locksOf,
   packRounds,
+  type PreparedRound,
   prepareRound,
   type Round,
   SharedVersion,
 } from '../runs/run-rounds.ts'
+import { effectsOf, type RoundAnswer, type RunEffects, runsAnswerOf } from '../runs/runs-answer.ts'
 import type { StoredSystem } from '../system/stored-system.ts'
 import { Answer, byteas, indexed } from '../system/binary-values.ts'
 import { type Answered, type RoundResult, WriteRequest, writeSql, writeWithinSql } from './write-request.ts'
@@ -96,8 +96,7 @@ export class WriteQueue {
   readonly #onWritten: OnWritten
   readonly #ofRuns: RunListener | undefined
   readonly #waiting = new WaitingWrites<Write>(() => this.#sendNext())
-  readonly #contention = new Contention()
-  readonly #outcomePauses = new OutcomePauses()
+  readonly #pacing = new Pacing()
   readonly #surveys = new KnownSurveys()
   #endPause: (() => void) | undefined
   /** The offer that this writer has woken last, so that workers take turns. */
@@ -105,6 +104,8 @@ export class WriteQueue {
   /** The latest writes of runs were in a queue with settings, so the next request will probably be ordered. */
   #expectsSettings = false
   #requestCount = 0
+  /** The latest answer has brought runs. */
+  #hasClaimed = false
   /** No write pauses while a caller waits for all of them. */
   #settlingCount = 0
   /** A worker requires the same key in each request. */
@@ -134,8 +135,7 @@ export class WriteQueue {
   ): Promise<Result> {
     const { transaction, sizeBytes } = checked
     const nowMs = monotonicMs()
-    this.#contention.onAdded(transaction, nowMs)
-    const dueAtMs = this.#outcomePauses.dueAtMs(transaction, nowMs)
+    const dueAtMs = this.#pacing.onAdded(transaction, nowMs)
     const write = { transaction, sizeBytes, endsRound, borrower, dueAtMs }
     if (this.#endPause !== undefined && this.#pauseMs(write, nowMs) < 1) this.#endPause()
     return this.#waiting.add(write, resultOf, !endsRound && this.#overtakesClaim(transaction))
@@ -176,7 +176,7 @@ export class WriteQueue {
   }
 
   #pauseMs({ transaction, dueAtMs }: Write, nowMs: number): number {
-    return Math.max(dueAtMs - nowMs, this.#contention.pauseMs(transaction, nowMs))
+    return this.#pacing.pauseMs(transaction, dueAtMs, nowMs)
   }
 
   #shortestPauseMs(): number {
@@ -200,12 +200,14 @@ export class WriteQueue {
 
   async #sendNext(): Promise<void> {
     // Callers that were just answered get the chance to join the next request, or to withdraw from it.
-    await new Promise((resolve) => setImmediate(resolve))
+    // So do the jobs that have finished while those of the answer began, whose slots would otherwise idle for a whole request.
+    await (this.#hasClaimed ? afterDueTimers() : nextTurn())
+    this.#hasClaimed = false
     if (this.#waiting.all.length === 0) return
     const pauseMs = this.#shortestPauseMs()
     if (pauseMs >= 1 && this.#settlingCount === 0) {
       await this.#pause(pauseMs)
-      await new Promise((resolve) => setImmediate(resolve))
+      await nextTurn()
     }
     const rounds = this.#nextRounds()
     const taken = this.#waiting.take(rounds.reduce((count, round) => count + round.length, 0))
@@ -276,23 +278,34 @@ export class WriteQueue {
     // Only an ordered request checks a new client.
     const expectsOrder = beginsOrdered || this.#system.seenRecord === 0
     const stamp = expectsOrder || this.#expectsSettings ? null : this.#surveys.stampFor(prepared, requiredKeys)
+    const sentMs = monotonicMs()
     let isLost = false
     const row = await this.#system.call(this.#database, writeRunsSql, (isRepeat) => {
       isLost = isRepeat
       if (isLost) return [...this.#headOf(++this.#requestCount, 1), '{}', null, null, null, false, true, false]
       const packed = packRounds(prepared, stamp === null ? undefined : this.#surveys)
-      const locks = [this.#bytesOf(requiredKeys), lockedRuns, stamp, sharesLines, expectsOrder, this.#contention.isBusy]
+      const locks = [this.#bytesOf(requiredKeys), lockedRuns, stamp, sharesLines, expectsOrder, this.#pacing.isLockBusy]
       return this.#headOf(number).concat(packed, locks)
     })
-    const { hasStandby, effects, answers, queuedMs, hasSettings, isAwaited, newStamp } = runsAnswerOf(row.answer)
+    const answer = runsAnswerOf(row.answer)
+    const { effects, queuedMs, hasSettings } = answer
+    const { claimed } = effects
     const nowMs = monotonicMs()
-    this.#contention.onAnswered(queuedMs, effects.claimed?.length ?? 0, nowMs)
     this.#expectsSettings = hasSettings ?? this.#expectsSettings
-    const isAwaitedHere = this.#onEffects(effects, hasStandby)
-    if (isAwaitedHere || isAwaited || hasSettings === true) this.#outcomePauses.onAwaited(nowMs)
-    const isExecuted = !isLost && answers.length > 0
-    const surveys = isExecuted ? answerCallers(rounds, taken, answers, effects.claimed) : []
-    this.#surveys.onAnswered(newStamp, prepared, requiredKeys, surveys)
+    this.#hasClaimed = claimed !== undefined
+    const isAwaitedHere = this.#onEffects(effects, answer.hasStandby)
+    const pace = {
+      tookMs: nowMs - sentMs,
+      queuedMs,
+      claimedCount: claimed?.length ?? 0,
+      waitedMs: waitedMsOf(prepared, claimed),
+      isAwaited: isAwaitedHere || answer.isAwaited,
+      hasSettings: hasSettings === true,
+    }
+    this.#pacing.onAnswered(pace, nowMs)
+    const isExecuted = !isLost && answer.rounds.length > 0
+    if (isExecuted) answerCallers(rounds, taken, answer.rounds, claimed)
+    this.#surveys.onAnswered(answer.stamp, prepared, requiredKeys, answer.rounds)
     if (isLost) {
       this.#hasLostAnswer = true
       for (const { reject } of taken) reject(lostAnswer())
@@ -368,82 +381,37 @@ export class WriteQueue {
   }
 }
 
-interface RunEffects {
-  /** The latest row of the log, if the request has read it. */
-  readonly record: number | undefined
-  /** These two are set if the request has written. */
-  readonly ticket: number | undefined
-  readonly transaction: number | undefined
-  readonly wakeHashes: readonly number[]
-  /** Unset if the request was repeated. */
-  readonly claimed: readonly ClaimedRun[] | undefined
-  /** As `wake_workers` returns them. */
-  woken: readonly number[]
-}
-
-/** Reads the fields of `effectsSql`. */
-function effectsOf(fields: Fields): RunEffects {
-  return {
-    record: fields.value(),
-    ticket: fields.value(),
-    transaction: fields.value(),
-    wakeHashes: fields.value<number[] | undefined>() ?? [],
-    claimed: fields.value<Buffer[] | undefined>()?.map(claimedRunOf),
-    woken: fields.value<number[] | undefined>() ?? [],
-  }
-}
-
-interface RunsAnswer {
-  readonly hasStandby: boolean
-  readonly effects: RunEffects
-  /** Those of the rounds. */
-  readonly answers: readonly Buffer[]
-  readonly queuedMs: number | undefined
-  readonly hasSettings: boolean | undefined
-  /** Another process has waited for the commit. */
-  readonly isAwaited: boolean
-  readonly newStamp: number | undefined
-}
-
-/** Reads the answer of `write_runs`. */
-function runsAnswerOf(packed: Buffer | undefined): RunsAnswer {
-  const fields = new Fields(packed)
-  fields.next()
-  const answer: RunsAnswer = {
-    hasStandby: fields.value(),
-    effects: effectsOf(fields),
-    answers: fields.value<Buffer[] | undefined>() ?? [],
-    queuedMs: fields.value(),
-    hasSettings: fields.value(),
-    isAwaited: fields.value() === true,
-    newStamp: fields.value(),
-  }
-  if (fields.next() > 0) {
-    const [missed = [], woken = []] = [fields.value<number[] | undefined>(), fields.value<number[] | undefined>()]
-    answer.effects.woken = missed.concat(answer.effects.woken, woken)
-  }
-  return answer
-}
-
-/** Returns the new survey of each round's claim. */
 function answerCallers(
   rounds: readonly Round[],
   taken: readonly Waiting<Write>[],
-  answers: readonly Buffer[],
+  answers: readonly RoundAnswer[],
   claimed: RunEffects['claimed'],
-): (Buffer | undefined)[] {
+): void {
   let index = 0
-  return rounds.map((round, nth) => {
-    const [failed = [], version, answer, survey] = recordOf<[number[]?, number?, Buffer?, Buffer?]>(answers[nth])
+  for (const [nth, { failed, version, answer, survey }] of answers.entries()) {
     const done: Answered = { kind: 'done', succeeded: true, wrote: false, revision: noRevision, version }
-    for (let number = 1; number <= round.length; number++) {
+    for (let number = 1; number <= (rounds[nth] as Round).length; number++) {
       const { write, onDone } = taken[index++] as Waiting<Write>
-      if (failed.includes(number)) onDone(refused)
+      if (failed?.includes(number) === true) onDone(refused)
       else if (!write.endsRound) onDone(done)
       else onDone({ ...done, answer, claimed, needsOrder: survey !== undefined && needsOrder(survey) } as Answered)
     }
-    return survey
-  })
+  }
+}
+
+/** How long a run of the request's claims was due, or 0. */
+function waitedMsOf(rounds: readonly PreparedRound[], claimed: RunEffects['claimed']): number {
+  const nowMs = rounds.find(({ claim }) => claim !== undefined)?.claim?.offer.nowMs ?? 0
+  return nowMs - (claimed?.[0]?.facts.dueMs ?? nowMs)
+}
+
+function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve))
+}
+
+/** Runs the timers that are due, and the callbacks that they set off, before it resolves. */
+function afterDueTimers(): Promise<void> {
+  return new Promise((resolve) => setImmediate(() => setImmediate(() => setImmediate(resolve))))
 }
 
 /** The request has been committed, or never will be. */

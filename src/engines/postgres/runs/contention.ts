@@ -80,7 +80,7 @@ export class Contention {
   }
 }
 
-function isOutcomeOrClaim({ then, otherwise, runs, claim }: Commanding): boolean {
+export function isOutcomeOrClaim({ then, otherwise, runs, claim }: Commanding): boolean {
   if (then.length > 0 || otherwise !== undefined) return false
   if (runs === undefined) return claim !== undefined
   return runs.length > 0 && runs.every((write) => outcomeAgeMs(write) !== undefined)
@@ -98,7 +98,7 @@ export function outcomeAgeMs({ put }: RunWrite): number | undefined {
 }
 
 /** The sample is bounded, so that one outlier or a step of a clock is soon forgotten. */
-function averaged(average: number, sample: number, sampleMax: number): number {
+export function averaged(average: number, sample: number, sampleMax: number): number {
   const bounded = sample > 0 ? Math.min(sample, sampleMax) : 0
   return average + (bounded - average) / samplesAveraged
 }

@@ -11,6 +11,8 @@
 export const passedBlocksMax = 4
 /** Even without an old snapshot, a claim passes the runs of the claims just before it. They take about this many blocks. */
 export const recentBlocks = 12
+/** A search that is repeated may pass this many dead entries without an old snapshot. */
+export const deadEntriesMax = 16
 /** A lane may have this many dead rows without an old snapshot, since concurrent requests have snapshots too. */
 const deadRowsMax = 1
 /** With more, it stays awake for this many versions. Each further dead row quadruples that, up to so many times. */
@@ -20,6 +22,8 @@ const graceStepsMax = 3
 const blocksSql = (table: string): string => `pg_stat_get_xact_blocks_fetched('${table}'::regclass)`
 export const laneBlocksSql: string = blocksSql('@.lanes')
 export const candidateBlocksSql: string = `(${blocksSql('@.live_runs')} + ${blocksSql('@.heads')})`
+export const returnedSql = (index: string): string => `pg_stat_get_xact_tuples_returned(to_regclass('${index}'))`
+const lineEntriesSql = returnedSql('@.live_runs_lane_line_age_idx')
 const laneEntriesSql = "pg_stat_get_xact_tuples_returned('@.lanes_pkey'::regclass)"
 
 /** A setting carries this, since it is a hint for routines that know nothing else of their request. */
@@ -68,6 +72,18 @@ begin
     select * into lane from @.lanes where queue = of_queue and id < lane.id order by id desc limit 1;
   end loop;
   return lanes;
+end $$;
+
+-- Whether a snapshot keeps many of the runs that have left a lane without groups. The first search clears all others.
+create function @.has_dead_runs(of_lane @.due_lane) returns bool language plpgsql as $$
+declare
+  entries bigint;
+begin
+  for search in 1 .. 2 loop
+    entries := ${lineEntriesSql};
+    perform from @.live_runs where lane = of_lane.id and line = '' and age >= of_lane.floor order by age limit 1;
+  end loop;
+  return ${lineEntriesSql} - entries > ${deadEntriesMax};
 end $$;
 
 -- For how many versions a lane that is now created or parked must not be deleted or parked again.

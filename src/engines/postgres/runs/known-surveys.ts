@@ -2,9 +2,10 @@
 import type { RunFacts } from '../../../platform/run-store.ts'
 import { Fields } from '../connection/binary-records.ts'
 import type { PreparedRound } from './run-rounds.ts'
+import type { RoundAnswer } from './runs-answer.ts'
 
 /** A writer that uses more keys, queues, lanes and offers than this at one stamp begins again. */
-const factsMax = 4_096
+const factsMax = 16_384
 
 /** Reads the first field of a record of the type `survey`. */
 export function needsOrder(survey: Buffer): boolean {
@@ -25,9 +26,7 @@ export class KnownSurveys {
   /** The parameter `stamp`. It is null unless nothing in the request needs a survey. */
   stampFor(rounds: readonly PreparedRound[], requiredKeys: readonly string[]): number | null {
     if (this.#stamp === undefined || !requiredKeys.every((key) => this.#presentKeys.has(key))) return null
-    // The first claim of an offer may change what the survey of the second says.
-    const offers = rounds.flatMap(({ claim }) => claim?.id ?? [])
-    if (offers.length > 1 && new Set(offers).size < offers.length) return null
+    if (rounds.length > 1 && claimsTwice(rounds)) return null
     return rounds.every((round) => this.#knows(round)) ? this.#stamp : null
   }
 
@@ -35,18 +34,16 @@ export class KnownSurveys {
     return this.#ofOffers.get(id)
   }
 
-  /**
-   * Call this for every answer, and without a stamp for a request that has failed.
-   * @param surveys - those that the answer has for each round.
-   */
+  /** Call this for every answer, and without a stamp for a request that has failed. */
   onAnswered(
     stamp: number | undefined,
     rounds: readonly PreparedRound[] = [],
     requiredKeys: readonly string[] = [],
-    surveys: readonly (Buffer | undefined)[] = [],
+    answers: readonly RoundAnswer[] = [],
   ): void {
-    const known = [this.#presentKeys, this.#plainQueues, this.#openLanes, this.#ofOffers]
-    if (stamp !== this.#stamp || known.some(({ size }) => size > factsMax)) for (const facts of known) facts.clear()
+    const size = this.#presentKeys.size + this.#plainQueues.size + this.#openLanes.size + this.#ofOffers.size
+    if (stamp !== this.#stamp || size > factsMax)
+      for (const facts of [this.#presentKeys, this.#plainQueues, this.#openLanes, this.#ofOffers]) facts.clear()
     this.#stamp = stamp
     if (stamp === undefined) return
     for (const key of requiredKeys) this.#presentKeys.add(key)
@@ -56,7 +53,7 @@ export class KnownSurveys {
         const { dueMs, order } = oldest.put.facts
         if (!this.#isOpen(lane, oldest.put.facts)) this.#openLanes.set(lane, { dueMs, order })
       }
-      const survey = surveys[index]
+      const survey = answers[index]?.survey
       if (claim !== undefined && survey !== undefined) this.#ofOffers.set(claim.id, Buffer.from(survey))
     }
   }
@@ -77,4 +74,10 @@ export class KnownSurveys {
     const oldest = this.#openLanes.get(lane)
     return oldest !== undefined && (dueMs - (oldest.dueMs ?? 0) || order - oldest.order) >= 0
   }
+}
+
+/** The first claim of an offer may change what the survey of the second says. */
+function claimsTwice(rounds: readonly PreparedRound[]): boolean {
+  const offers = rounds.flatMap(({ claim }) => claim?.id ?? [])
+  return new Set(offers).size < offers.length
 }

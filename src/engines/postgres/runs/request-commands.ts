@@ -23,7 +23,7 @@ export interface Claim {
   readonly slots?: number
   /** It is ordered without a survey. */
   readonly expectsOrder?: boolean
-  /** It is ordered so that it can look after the lanes. */
+  /** It looks after the lanes, and is ordered if they need that. */
   readonly isReview?: boolean
   /** See `KnownOffer.isOutOfWork`. The server does not get it. */
   readonly wasOutOfWork?: boolean

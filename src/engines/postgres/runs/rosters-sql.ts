@@ -18,7 +18,7 @@
  */
 import { asOwner } from '../system/commit-order-sql.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
-import { candidateBlocksSql } from './dead-rows-sql.ts'
+import { candidateBlocksSql, deadEntriesMax, returnedSql } from './dead-rows-sql.ts'
 import { isInScopeSql } from './lanes-sql.ts'
 import { refuseReader } from './versions-sql.ts'
 
@@ -31,8 +31,6 @@ export const listedLanesMax: number = 8 * rosterEntriesMax
 const lifeMs = 112_000
 /** Without rosters, a claim looks for dead rows at one in so many versions. It is a prime, since a job takes several. */
 const versionsPerReview = 31
-/** A work gets a lane roster if the searches for its offers and first awake lanes pass more than this many dead entries. */
-const deadEntriesMax = 16
 const reviewedLanesMax = 64
 /** A work gets a run roster if the search for running runs reads more than this many blocks, and some for each run. */
 const searchedBlocksMax = 24
@@ -44,7 +42,6 @@ const endedRunsMax = 8
 const separatorSql = "decode('ff', 'hex')"
 const beginMsSql = "pg_sequence_last_value('@.rosters_began'::regclass)"
 const rostersIdSql = `${separatorSql} || int8send(${beginMsSql})`
-const returnedSql = (index: string): string => `pg_stat_get_xact_tuples_returned(to_regclass('${index}'))`
 const reviewedEntriesSql = `(${returnedSql('@.lanes_work_mark_queue_idx')} + ${returnedSql('@.idle_offers_pkey')})`
 
 export const hasRostersSql: string = `(${beginMsSql} > 0)`

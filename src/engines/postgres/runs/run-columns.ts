@@ -7,7 +7,7 @@ import type { Claimed, PartName, RunEntry, RunFacts, RunPart, RunPut } from '../
 import { Fields, recordsOf } from '../connection/binary-records.ts'
 import { packBytes, type Packer, packInt } from '../connection/packer.ts'
 import { wakeHashOf, workHashOf } from './run-wake-hashes.ts'
-import { indexedName } from './run-parameters.ts'
+import { indexedName, storable } from './run-parameters.ts'
 import { lenderPrefix, putColumns } from './tables-sql.ts'
 
 const laneHashBytes = 12
@@ -133,6 +133,7 @@ export interface PlacedPut {
   readonly position: number
   readonly key: string
   readonly wakeHash: number
+  readonly ifVersion: number | undefined
   readonly put: RunPut
 }
 
@@ -140,7 +141,7 @@ export const rowFieldCount: number = 4 + Object.keys(putColumns).length
 
 /** Packs the fields of a row of `live_runs`, in the order of `putColumns`. */
 export function packRow(packer: Packer, placed: PlacedPut): void {
-  const { position, key, wakeHash, put } = placed
+  const { position, key, wakeHash, ifVersion, put } = placed
   const { facts } = put
   const shortKey = indexedName(key)
   const group = indexedName(facts.group)
@@ -178,8 +179,10 @@ export function packRow(packer: Packer, placed: PlacedPut): void {
   packer.bytes(facts.failure)
   packer.array(facts.tags, packBytes)
   packer.array(facts.tags?.map(wakeHashOf), packInt)
-  // The server sets the version, and a claim its two columns.
-  packNulls(packer, 3)
+  // Only a claim sets these two.
+  packNulls(packer, 2)
+  // The server replaces it with the new version.
+  packer.bigint(storable(ifVersion))
   packer.bytes(put.details)
 }
 
@@ -198,16 +201,25 @@ export function packAge(packer: Packer, { key, put: { facts } }: PlacedPut): voi
 
 /** A lane's id begins with the `laneBytes`. The server changes the first if the queue has `keepSlot`. */
 export function packLane(packer: Packer, facts: RunFacts): void {
-  const { module, route, isExempt = false } = facts
+  const { isExempt = false } = facts
   packer.rawByte(facts.isInterrupted ? 0 : 1)
   packer.rawByte(isExempt ? 0 : facts.priority)
   packer.rawByte(Number(facts.state === 'waiting'))
   packer.rawByte(Number(!isExempt && facts.group !== ''))
-  const name = `${module.length} ${route.length} ${module}${route}${isExempt ? '' : facts.queue}`
+  const name = hashedNameOf(facts)
   let digest = knownLanes.get(name)
   if (digest === undefined) {
     digest = hash('sha256', name, 'buffer').subarray(0, laneHashBytes)
     knownLanes.set(name, digest)
   }
   packer.raw(digest)
+}
+
+/** Runs without a group that have the same name are in the same lane. */
+export function laneNameOf(facts: RunFacts): string {
+  return `${facts.isInterrupted} ${facts.priority} ${facts.state} ${facts.isExempt} ${hashedNameOf(facts)}`
+}
+
+function hashedNameOf({ module, route, queue, isExempt }: RunFacts): string {
+  return `${module.length} ${route.length} ${module}${route}${isExempt ? '' : queue}`
 }

@@ -22,3 +22,8 @@ export function indexedName(name: string): string | Buffer {
 export function jsonIfCut(text: string, short: string | Buffer): string | undefined {
   return short === text ? undefined : jsonBytes(text)
 }
+
+/** A version that cannot exist must fail its own transaction, and not the whole request. */
+export function storable(version: number | undefined): number | undefined {
+  return version === undefined || Number.isSafeInteger(version) ? version : -1
+}

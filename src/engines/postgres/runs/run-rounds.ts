@@ -2,15 +2,16 @@
 import type { Transaction } from '../../../platform/engine.ts'
 import type { PartWrite, RunFacts, RunWrite } from '../../../platform/run-store.ts'
 import { packBytes, packedArray, type Packer, packInt } from '../connection/packer.ts'
+import { ints } from '../system/binary-values.ts'
 import { type Claim, type Command, offerFieldCount, packOffer } from './request-commands.ts'
 import { endOffset, wakeHashOf, partHashOf, removalOffset, workHashOf } from './run-wake-hashes.ts'
-import { indexedName } from './run-parameters.ts'
+import { indexedName, storable } from './run-parameters.ts'
 import { isInLine } from '../../../platform/claims/lines.ts'
-import { packAge, packLane, packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
+import { laneNameOf, packAge, packLane, packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
 import { plainEnds, shapes } from './write-sql.ts'
 
-const fieldCounts = { round: 21, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
-const changeFieldCount = 14
+const fieldCounts = { round: 23, entry: 8, write: 9, partVersion: 2, input: 3, part: 5 }
+const changeFieldCount = 15
 const shapeEntries = Object.entries(shapes)
 const listNames = [...new Set(Object.values(shapes).flat())]
 /** The server has one table of locks for all its users, with 64 for each connection by default. */
@@ -77,9 +78,8 @@ export function packRounds(
 }
 
 /** The parameter `locked_runs`: these wake hashes in the order of their locks. Null if they are too many. */
-export function lockedRunsOf(wakeHashes: readonly number[]): string | null {
-  if (wakeHashes.length > lockedRunsMax) return null
-  return `{${wakeHashes.toSorted((left, right) => left - right).join()}}`
+export function lockedRunsOf(wakeHashes: readonly number[]): Buffer | null {
+  return wakeHashes.length > lockedRunsMax ? null : ints(wakeHashes.toSorted((left, right) => left - right))
 }
 
 /**
@@ -89,7 +89,7 @@ export function lockedRunsOf(wakeHashes: readonly number[]): string | null {
 export function locksOf(
   rounds: readonly PreparedRound[],
   expectsSettings: boolean,
-): { readonly lockedRuns: string | null; readonly sharesLines: boolean; readonly beginsOrdered: boolean } {
+): { readonly lockedRuns: Buffer | null; readonly sharesLines: boolean; readonly beginsOrdered: boolean } {
   let wakeHashes: number[] = []
   let hasCommand = false
   let sharesLines = false
@@ -139,21 +139,25 @@ export class Changes {
   ended: PlacedPut[] | undefined
   inputs: PlacedPut[] | undefined
   parts: PlacedPart[] | undefined
-  deletedParts: PlacedPart[] | undefined
+  deleted_parts: PlacedPart[] | undefined
   entersLines = false
   hasGroups = false
   entries: Entry[] | undefined
+  /** A part that one of the writes expects to be absent. */
+  absentPart: string | undefined
+  #plainEndCount = 0
 
   add(transaction: number, write: RunWrite): void {
-    const { key, put, parts = [] } = write
+    const { key, ifVersion, put, parts = [] } = write
     const position = this.writes.push({ transaction, write })
     const wakeHash = wakeHashOf(key)
     this.runHashes.push(wakeHash)
-    if (put !== undefined) this.#addPut({ position, key, wakeHash, put }, write)
+    if (put !== undefined) this.#addPut({ position, key, wakeHash, ifVersion, put })
+    if (put !== undefined && !isLiveState(put.facts.state)) this.#countEnd(write)
     if (write.removes) for (const offset of [0, endOffset, removalOffset]) this.#addHash(wakeHash + offset)
     for (const part of parts) {
       this.#addHash(partHashOf(key, part.name))
-      if (part.value === undefined) this.deletedParts = appended(this.deletedParts, { position, part })
+      if (part.value === undefined) this.deleted_parts = appended(this.deleted_parts, { position, part })
       else this.parts = appended(this.parts, { position, part })
     }
   }
@@ -164,7 +168,7 @@ export class Changes {
   }
 
   get endsPlainly(): boolean {
-    return this.ended?.length === this.writes.length && this.writes.every(isPlain)
+    return this.#plainEndCount === this.writes.length
   }
 
   /** Whether the limits of its queues can count it after it has been written. */
@@ -172,10 +176,19 @@ export class Changes {
     return this.endsPlainly || (this.started?.length === this.writes.length && this.started.every(takesNoPlace))
   }
 
-  #addPut(placed: PlacedPut, { ifVersion }: RunWrite): void {
-    const { wakeHash, put } = placed
+  #countEnd({ ifVersion = 0, ifOwner, ifNeverStaged, ifParts = [], put, parts }: RunWrite): void {
+    if (ifVersion <= 0 || (ifOwner ?? ifNeverStaged ?? put?.input ?? parts?.[0]) !== undefined) return
+    for (const { name, version } of ifParts) {
+      this.absentPart ??= name
+      if (version !== 0 || name !== this.absentPart) return
+    }
+    this.#plainEndCount++
+  }
+
+  #addPut(placed: PlacedPut): void {
+    const { wakeHash, ifVersion, put } = placed
     const { facts, input } = put
-    const isLive = facts.state === 'running' || facts.state === 'ready' || facts.state === 'waiting'
+    const isLive = isLiveState(facts.state)
     if (!isLive) this.ended = appended(this.ended, placed)
     else if (ifVersion === 0) this.started = appended(this.started, placed)
     else this.changed = appended(this.changed, placed)
@@ -211,8 +224,8 @@ export class Changes {
   }
 }
 
-function laneNameOf({ queue, module, route, priority, state, isInterrupted, isExempt }: RunFacts): string {
-  return `${priority} ${state} ${isInterrupted} ${isExempt} ${module.length} ${route.length} ${module}${route}${queue}`
+function isLiveState(state: RunFacts['state']): boolean {
+  return state === 'running' || state === 'ready' || state === 'waiting'
 }
 
 function appended<Item>(items: Item[] | undefined, item: Item): Item[] {
@@ -228,22 +241,25 @@ function packRound(packer: Packer, round: PreparedRound, survey: Buffer | undefi
   packer.record(offerFieldCount, claim, packOffer)
   packer.bytes(survey)
   packer.flag(claim?.expectsOrder)
+  packer.flag(claim && needsCount(claim))
   packer.flag(claim?.isReview)
   packer.bytes(command && JSON.stringify(command))
   packer.int((claim ?? command) && length)
   packer.array(guarded, packInt)
 }
 
+/**
+ * One lane of ready runs needs no count, unless the worker asks whether any run is left. A worker without notifications
+ * must also learn whether it has skipped a run, which a listener's poll would find.
+ */
+function needsCount({ offer, listener }: Claim): boolean {
+  return offer.hasMoreRoom === true || listener === undefined
+}
+
 function shapeOf(changes: Changes): string | undefined {
   if (changes.endsPlainly) return plainEnds
   const used = listNames.filter((list) => changes[list] !== undefined)
   return shapeEntries.find(([, allowed]) => used.every((list) => allowed.includes(list)))?.[0]
-}
-
-function isPlain({
-  write: { ifVersion = 0, ifOwner, ifNeverStaged, ifParts = [], put, parts },
-}: NumberedWrite): boolean {
-  return ifVersion > 0 && ifParts.length <= 1 && (ifOwner ?? ifNeverStaged ?? put?.input ?? parts?.[0]) === undefined
 }
 
 function takesNoPlace({ put: { facts } }: PlacedPut): boolean {
@@ -260,9 +276,10 @@ function packChanges(packer: Packer, changes: Changes): void {
   packer.array(changes.changed, packRow, rowFieldCount)
   packer.array(changes.ended, packRow, rowFieldCount)
   packer.array(changes.ended, packKey)
+  packer.bytes(changes.absentPart && indexedName(changes.absentPart))
   packer.array(changes.inputs, packInput, fieldCounts.input)
   packer.array(changes.parts, packPart, fieldCounts.part)
-  packer.array(changes.deletedParts, packPart, fieldCounts.part)
+  packer.array(changes.deleted_parts, packPart, fieldCounts.part)
   packer.flag(changes.entersLines)
   packer.flag(changes.isCountable)
   packer.array(changes.hasGroups ? undefined : changes.entries, packEntry, fieldCounts.entry)
@@ -293,7 +310,7 @@ function packWrite(packer: Packer, { transaction, write }: NumberedWrite): void 
   const { ifVersion, ifParts, put, parts } = write
   packer.int(transaction)
   packer.bytes(indexedName(write.key))
-  packer.bigint(ifVersion === undefined ? undefined : storable(ifVersion))
+  packer.bigint(storable(ifVersion))
   packer.bytes(write.ifOwner)
   packer.array(ifParts, packPartVersion, fieldCounts.partVersion)
   packer.flag(put === undefined && parts?.some(({ value }) => value !== undefined))
@@ -324,9 +341,4 @@ function packPart(packer: Packer, { position, part: { name, value } }: PlacedPar
   packer.bytes(short)
   packer.bytes(short === name ? null : name)
   packer.bytes(value)
-}
-
-/** A version that cannot exist must fail its own transaction, and not the whole request. */
-function storable(version: number): number {
-  return Number.isSafeInteger(version) ? version : -1
 }

@@ -19,6 +19,7 @@ import { firstWakeSql } from './claim-sql.ts'
 import { isInScopeSql, mustOpenLaneSql } from './lanes-sql.ts'
 import { standingSql } from './versions-sql.ts'
 import { ofOfferSql } from './waits-sql.ts'
+import { isWithSettingsSql } from './write-sql.ts'
 import { runsPerClaimMax } from '../../../platform/run-store.ts'
 
 /** A work with more awake lanes is left to an ordered claim, which parks the idle ones. */
@@ -41,7 +42,7 @@ export const surveyWrites: string = `
   select standing.*, settings.*
   into last_version, is_calm, is_absent, has_settings, is_accounted
   from (${standingSql}) standing, (
-    select bool_or(is_limited or followed_until_ms is not null) is true, bool_or(keep_slot or followed_until_ms is not null)
+    select bool_or(${isWithSettingsSql}) is true, bool_or(keep_slot or followed_until_ms is not null)
     from @.queues
     where id = any(changes.queues)
   ) settings;
@@ -52,6 +53,9 @@ export const surveyWrites: string = `
   if changes.enters_lines and not lacks_lanes then
     lacks_lanes := changes.entries is null or ${lacksLanesSql};
   end if;`
+
+/** Whether the offer's runs cannot simply be taken from the front of one lane. */
+export const hasChoiceSql = 'cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting is true'
 
 /** Sets `survey` for `offer`. The turns of another work's groups matter too. */
 export const surveyLanes: string = `
@@ -73,7 +77,10 @@ export const surveyLanes: string = `
       limit ${lanesMax + 1}
     ) listed
   ) awake;
-  ${restartUnlessUsual}`
+  ${restartUnlessUsual}
+  survey.is_simple := not survey.needs_order
+    and not (${hasChoiceSql})
+    and coalesce(survey.paused_until_ms, survey.parked_until_ms) is null;`
 
 export const surveyRoutines = `
 -- The grant serves roles that have rights only on the tables. A needless new stamp does no harm.

@@ -381,9 +381,11 @@ create type @.lane_entry as (
 );
 -- A lane with the number of runs that a claim may take from it.
 create type @.due_lane as (queue bytea, id bytea, rank int, floor bytea, is_waiting bool, count int);
--- What "survey-sql.ts" has found for an offer. A client reads only the first field.
+-- What "survey-sql.ts" has found for an offer. A client reads only the first field. It "is_simple" if the offer has one
+-- lane at most, of ready runs, and nothing is limited, paused or parked.
 create type @.survey as (
   needs_order bool,
+  is_simple bool,
   lanes @.due_lane[],
   paused_until_ms float8,
   parked_until_ms float8,
@@ -391,9 +393,11 @@ create type @.survey as (
 );
 -- The rows name their run by its position in "writes". "queues" has those of all puts. "marks" is null if nothing is
 -- written. "entries" is null if a run with a group enters a line, and "shape" names its statement ("write-sql.ts").
--- It "is_countable" if it only ends runs plainly, or starts runs that count for no limit yet.
+-- It "is_countable" if it only ends runs plainly, or starts runs that count for no limit yet. No run that ends plainly
+-- may have the "absent_part".
 -- A round may end with an offer or another command. "commander" is the transaction whose conditions that needs. The
--- "guarded" transactions have conditions on keys. A claim that "is_review" also looks after the lanes.
+-- "guarded" transactions have conditions on keys. A claim that "needs_count" looks at the due runs before it takes any,
+-- and one that "is_review" also looks after the lanes.
 create type @.request_round as (
   shape text,
   writes @.run_write[],
@@ -403,6 +407,7 @@ create type @.request_round as (
   changed @.live_runs[],
   ended @.live_runs[],
   ended_keys bytea[],
+  absent_part bytea,
   inputs @.run_inputs[],
   parts @.run_parts[],
   deleted_parts @.run_parts[],
@@ -412,6 +417,7 @@ create type @.request_round as (
   offer @.offer,
   survey @.survey,
   expects_order bool,
+  needs_count bool,
   is_review bool,
   command text,
   commander int,

@@ -2,15 +2,15 @@
  * A claim that has nothing to decide. No limit, pause or group concerns its lanes, and no two lanes of a queue have due runs
  * of one rank. It then only takes the first runs of each lane, beside other such claims, whose rows it skips.
  *
- * Every other claim is ordered (`claim-sql.ts`). So is one in a while of these, since only an ordered claim may raise a
- * floor, park a lane or begin a roster.
+ * Every other claim is ordered (`claim-sql.ts`). Only such a claim may raise a floor, park a lane or begin a roster. So one
+ * in a while of these is a *review*, which becomes ordered if it finds that any of that may be due.
  */
 import { stepMsMin } from '../../../platform/system-time.ts'
 import { clockMsSql } from '../system/settings-sql.ts'
-import { finishClaim, takeRunsSql } from './claim-sql.ts'
+import { answerClaim, noteRoom, takeRunsSql } from './claim-sql.ts'
 import { candidateBlocksSql, passedBlocksMax, recentBlocks } from './dead-rows-sql.ts'
 import { isInScopeSql } from './lanes-sql.ts'
-import { surveyLanes } from './survey-sql.ts'
+import { hasChoiceSql, surveyLanes } from './survey-sql.ts'
 import { nextVersionSql } from './tables-sql.ts'
 
 /** The search for a lane's due runs may read this many blocks for the lane, and as many for each run. */
@@ -28,17 +28,11 @@ const nextDueSql = `case when lane.is_waiting then (
   select due_ms from @.live_runs where lane = lane.id and line = '' and age >= greatest(lane.floor, offer.now) order by age limit 1
 ) end`
 
-/**
- * One lane of ready runs needs no count, unless the worker asks whether any run is left. A worker without notifications
- * must also learn whether it has skipped a run, which a listener's poll would find.
- */
-const needsCountSql = `cardinality(survey.lanes) > 1 or survey.lanes[1].is_waiting or offer.runs_max < 0 or offer.listener is null`
-
 /** Sets `shares` to the lanes that have due runs, each with the number that the claim takes from it. */
 const countDueRuns = `
   blocks := ${candidateBlocksSql};
   select coalesce(array_agg((queue, id, rank, floor, is_waiting, count)::@.due_lane) filter (where count > 0), '{}'),
-    coalesce(sum(count), 0), min(next_ms)
+    coalesce(sum(count), 0), least(retry_ms, min(next_ms))
   into shares, due_count, retry_ms
   from (
     select queue, id, rank, floor, is_waiting, ${nextDueSql} as next_ms,
@@ -71,6 +65,50 @@ const takeFromLane = `
   into missing, effects.claimed, effects.marks
   from taken;`
 
+const isEarlySql = `offer.sent_ms > ${clockMsSql} + ${stepMsMin}`
+
+/** All that a claim may have to do before it takes runs. */
+const prepareClaim = `
+  if needs_survey then
+    exit unordered when changes.expects_order or not shares_lines;
+    ${surveyLanes}
+    new_survey := record_send(survey);
+  end if;
+  exit unordered when survey.needs_order or ${isEarlySql};
+  if coalesce(survey.paused_until_ms, survey.parked_until_ms) is not null then
+    exit unordered when survey.paused_until_ms > offer.now_ms
+      or survey.parked_until_ms <= greatest(offer.now_ms, ${clockMsSql})
+      or survey.parked_until_ms is not null and @.has_future_starts(${clockMsSql});
+    retry_ms := survey.parked_until_ms;
+  end if;
+  if changes.is_review then
+    exit unordered when ${hasChoiceSql} or @.has_dead_rows(offer.work_mark) or @.has_dead_runs(survey.lanes[1]);
+  end if;
+  if ${hasChoiceSql} or changes.needs_count then
+    ${countDueRuns}
+  end if;`
+
+const afterNoting = `
+  survey.is_idle := survey.is_idle is not true;
+  new_survey := record_send(survey);
+  if has_room then
+    idled := idled || (offer.id, offer.work_mark, coalesce(retry_ms, 'Infinity'))::@.idled_offer;
+  end if;`
+
+/** A full claim of a busy worker needs none of this. */
+const concludeClaim = `
+  if due_count is not null then
+    -- It has skipped the runs of other claims. Those may still fail, and another lane may have more than its share.
+    if missing > 0 and due_count + missing > abs(offer.runs_max) then
+      retry_ms := least(retry_ms, offer.now_ms + case when is_divided then 0 else ${skippedRetryMs} end);
+    end if;
+    is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
+  end if;
+  ${noteRoom('survey.is_idle', 'due.queue', afterNoting)}
+  if entered is not null and has_room then
+    entered := (select array_agg(entry) from unnest(entered) entry where not ${isInScopeSql('(offer.scope)', 'entry')});
+  end if;`
+
 /** The statements of a round's claim, which shares the lines' lock. They leave the block `unordered` if it needs an order. */
 export const claimUnordered: string = `
   declare
@@ -87,46 +125,16 @@ export const claimUnordered: string = `
     has_room bool;
     is_divided bool;
   begin
-    if needs_survey then
-      exit unordered when changes.expects_order or not shares_lines;
-      ${surveyLanes}
-      new_survey := record_send(survey);
-    end if;
-    exit unordered when survey.needs_order or offer.sent_ms > ${clockMsSql} + ${stepMsMin};
-    if coalesce(survey.paused_until_ms, survey.parked_until_ms) is not null then
-      exit unordered when survey.paused_until_ms > offer.now_ms
-        or survey.parked_until_ms <= greatest(offer.now_ms, ${clockMsSql})
-        or survey.parked_until_ms is not null and @.has_future_starts(${clockMsSql});
-    end if;
-    if ${needsCountSql} then
-      ${countDueRuns}
+    if needs_survey or changes.needs_count or changes.is_review or not survey.is_simple or ${isEarlySql} then
+      ${prepareClaim}
     end if;
     foreach due in array coalesce(shares, survey.lanes) loop
       ${takeFromLane}
     end loop;
-    if due_count is not null then
-      -- It has skipped the runs of other claims. Those may still fail, and another lane may have more than its share.
-      if missing > 0 and due_count + missing > abs(offer.runs_max) then
-        retry_ms := least(retry_ms, offer.now_ms + case when is_divided then 0 else ${skippedRetryMs} end);
-      end if;
-      is_exhausted := offer.runs_max < 0 and missing = 0 and due_count <= -offer.runs_max;
+    if missing > 0 or survey.is_idle or due_count is not null then
+      ${concludeClaim}
     end if;
-    ${finishClaim({
-      version: 'coalesce(last_version, seen_runs[1])',
-      retryMs: 'least(retry_ms, survey.parked_until_ms)',
-      lastQueue: 'due.queue',
-      flags: '4',
-      wasIdle: 'survey.is_idle',
-      afterNoting: `
-        survey.is_idle := survey.is_idle is not true;
-        new_survey := record_send(survey);
-        if has_room then
-          idled := idled || (offer.id, offer.work_mark, least(retry_ms, survey.parked_until_ms, 'Infinity'))::@.idled_offer;
-        end if;`,
-    })}
-    if entered is not null and has_room then
-      entered := (select array_agg(entry) from unnest(entered) entry where not ${isInScopeSql('(offer.scope)', 'entry')});
-    end if;
+    ${answerClaim('coalesce(last_version, seen_runs[1])', 'retry_ms', '4')}
   end;`
 
 export const unorderedClaimRoutines = `

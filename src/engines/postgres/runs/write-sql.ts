@@ -15,9 +15,9 @@ import { nextVersionSql, putColumns } from './tables-sql.ts'
 import { areIdsUnsetSql } from './versions-sql.ts'
 
 const putNames = Object.keys(putColumns)
-const valueOf = (name: string): string => (name === 'version' ? 'new_version' : `put.${name}`)
-const rowsOf = (source: string, id = 'ids[put.id]'): string =>
-  `select ${id}, put.mark, put.key, put.long_key, ${putNames.map(valueOf).join(', ')} from ${source} put`
+const valueOf = (name: string, version = 'new_version'): string => (name === 'version' ? version : `put.${name}`)
+const rowsOf = (source: string, id = 'ids[put.id]', version?: string): string =>
+  `select ${id}, put.mark, put.key, put.long_key, ${putNames.map((name) => valueOf(name, version)).join(', ')} from ${source} put`
 const isLive = (run: string): string => `${run}.state = any('{ready,running,waiting}')`
 const standingOf = (run: string): string =>
   `(${run}.state, ${run}.queue, ${run}.group_id, ${run}.keeps_slot, ${run}.is_exempt)`
@@ -28,9 +28,11 @@ const storedIn = (table: string): string =>
 const hasChangedSql = (part: string, runId: string): string =>
   `${part}.version <> coalesce((select version from @.run_parts where run = ${runId} and name = ${part}.name), 0)`
 
-/** Null unless one of the queues has limits, or a reader of its endings. */
+/** Whether a row of `queues` has limits, or a reader of its endings. */
+export const isWithSettingsSql = 'is_limited or followed_until_ms is not null'
+/** Null unless one of the queues has such settings. */
 export const hasSettingsSql = (queues: string): string =>
-  `(select true from @.queues where id = any(${queues}) and (is_limited or followed_until_ms is not null) limit 1)`
+  `(select true from @.queues where id = any(${queues}) and (${isWithSettingsSql}) limit 1)`
 
 /** A check that leaves out a search is cheaper to prepare, and passes no write that would have needed it. */
 interface Searches {
@@ -220,7 +222,7 @@ const tableWrites = (source = '') => {
       on conflict (run, name) do update
       set version = excluded.version, value = excluded.value`,
     ],
-    deletedParts: [
+    deleted_parts: [
       `delete from @.run_parts
       where ctid = any(array(
         select (select ctid from @.run_parts where run = ids[given.run] and name = given.name)
@@ -248,8 +250,8 @@ type List = keyof ReturnType<typeof tableWrites>
 export const shapes: Readonly<Record<string, readonly List[]>> = {
   starts: ['inputs', 'started'],
   steps: ['parts', 'changed'],
-  'steps and ends': ['parts', 'deletedParts', 'ended', 'changed'],
-  any: ['inputs', 'parts', 'deletedParts', 'ended', 'started', 'changed'],
+  'steps and ends': ['parts', 'deleted_parts', 'ended', 'changed'],
+  any: ['inputs', 'parts', 'deleted_parts', 'ended', 'started', 'changed'],
 }
 
 function shapedStatement(lists: readonly List[]): string {
@@ -265,59 +267,65 @@ function shapedStatement(lists: readonly List[]): string {
     select new_version into written_version from accepted;`
 }
 
-/** The shape of a round whose writes only end runs, each on the condition of its version, and of one part at most. */
+/** The shape of a round whose writes only end runs, each on the condition of its version, and of a part's absence at most. */
 export const plainEnds = 'plain ends'
-const givenSql = '(changes.writes[array_position(changes.ended_keys, key)])'
 
-const deleteEndedSql = `
-  delete from @.live_runs stored
+const deleteEndedSql = (columns = ''): string => `
+  delete from @.live_runs
   where key = any(changes.ended_keys)
-    and version = ${givenSql}.if_version
     and state = 'running'
-    and queue = any(changes.queues)
-    and (${hasChangedSql(`(${givenSql}.if_parts[1])`, 'stored.id')}) is not true
-  returning id, key, queue, group_id, state, is_exempt, is_interrupted, keeps_slot`
+    and (select true from @.run_parts where run = id and name = changes.absent_part) is null
+  returning id, key, version, queue${columns}`
+/** A put has the version that it expects. */
 const insertEndedSql = `
-  insert into @.ended_runs ${rowsOf('gone, unnest(changes.ended)', 'gone.id')} where put.key = gone.key`
+  insert into @.ended_runs ${rowsOf('gone, unnest(changes.ended)', 'gone.id', 'written_version')}
+  where put.key = gone.key and put.version = gone.version and put.queue = gone.queue`
 
 /**
- * The deletion is its own check, which saves each job a search. If it misses a run, the request must begin again. In
- * queues with limits, it leaves `moves` for the ordered part of the request.
+ * The deletion finds each run, which saves the search of a check. Unless every run is accepted, the request must begin
+ * again, and `checkedIdsSql` then decides.
  */
-const endPlainly = `
-  declare
-    new_version bigint := ${nextVersionSql};
-    ended_count int;
-  begin
-    if has_settings then
-      with gone as (${deleteEndedSql}), ended as (${insertEndedSql})
-      select count(*), array_agg(${leavingMoveSql('gone')}) filter (where settings.is_limited)
-      into ended_count, moves
-      from gone left join @.queues settings on settings.id = gone.queue;
-    else
-      with gone as (${deleteEndedSql}) ${insertEndedSql};
-      get diagnostics ended_count = row_count;
-    end if;
-    if ended_count < cardinality(changes.writes) then
-      return;
-    end if;
-    written_version := new_version;
-  end;`
+const endPlainly = (statements: string): string => `
+  written_version := ${nextVersionSql};
+  ${statements}
+  if ended_count < cardinality(changes.ended_keys) then
+    return;
+  end if;`
 
-/** `written_version` stays null if nothing was written. */
+const endRuns = endPlainly(`
+  with gone as (${deleteEndedSql()}) ${insertEndedSql};
+  get diagnostics ended_count = row_count;`)
+
+/** It leaves `moves` for the ordered part of the request. */
+const endCountedRuns = endPlainly(`
+  with gone as (${deleteEndedSql(', group_id, state, is_exempt, is_interrupted, keeps_slot')}),
+    ended as (${insertEndedSql} returning 1)
+  select (select count(*) from ended), array_agg(${leavingMoveSql('gone')}) filter (where settings.is_limited)
+  into ended_count, moves
+  from gone left join @.queues settings on settings.id = gone.queue;`)
+
+const addMarks = 'effects.marks := effects.marks || changes.marks;'
+
+/** It leaves the block `unordered` if the rest needs an order. `written_version` stays null if nothing was written. */
 export const writeUnordered: string = `
-  if changes.shape = '${plainEnds}' then
-    ${endPlainly}
-  ${Object.entries(shapes)
-    .map(([name, lists]) => `elsif changes.shape = '${name}' then ${shapedStatement(lists)}`)
-    .join('\n')}
+  if changes.shape = '${plainEnds}' and has_settings is not true then
+    ${endRuns}
+    ${addMarks}
+  elsif changes.writes is not null then
+    ${Object.entries(shapes)
+      .map(([name, lists]) => `if changes.shape = '${name}' then ${shapedStatement(lists)}`)
+      .join('\nels')}
+    elsif changes.shape = '${plainEnds}' then
+      ${endCountedRuns}
+    end if;
+    exit unordered when written_version is null;
+    ${addMarks}
+    exit unordered when lacks_lanes or has_settings;
+    entered := entered || changes.entries;
   end if;`
 
 const writeTables = Object.entries(tableWrites())
-  .map(
-    ([list, statements]) =>
-      `if changes.${list === 'deletedParts' ? 'deleted_parts' : list} is not null then\n${statements.join(';\n')};\nend if;`,
-  )
+  .map(([list, statements]) => `if changes.${list} is not null then\n${statements.join(';\n')};\nend if;`)
   .join('\n')
 
 /**
