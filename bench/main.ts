@@ -14,6 +14,7 @@ import { callsSuite } from './calls/suite.ts'
 import { daySuite } from './day/suite.ts'
 import { durableSuite } from './durable/suite.ts'
 import { engineSuite } from './engine/suite.ts'
+import { featuresSuite } from './features/suite.ts'
 import { filesSuite } from './files/suite.ts'
 import { floodsSuite } from './floods/suite.ts'
 import { gangsSuite } from './gangs/suite.ts'
@@ -60,6 +61,7 @@ const SUITES: readonly Suite[] = [
   filesSuite,
   memorySuite,
   postgresSuite,
+  featuresSuite,
   gangsSuite,
   gradeSuite,
 ]

@@ -78,9 +78,10 @@ Options:
   --rounds N      interleaved rounds (default ${FULL.rounds}; ${QUICK.rounds} with --quick)
   --quick         short rounds of the main ratios; by default of ${QUICK_SUITES.join(', ')}
   --only WORDS    in the suite day, only these loads and contenders, such as postgres,bullmq,steady;
-                  in files/home, any of tar,venv,status,rm; in files/warm, long pauses for ten minutes
+                  in files/home, any of tar,venv,status,rm; in files/warm, long pauses for ten minutes;
+                  in features, the rows that begin with one of these, such as send,cancel
   --longer N      make the timed samples of throughput N times as long
-  --fraction F    in the suite scale and in files/home, use F times the runs, the files or the duration, such as 0.1
+  --fraction F    in scale, features and files/home, use F times the runs, the files or the duration, such as 0.1
   --json FILE     also write machine, options, rows and every round as JSON
   --compare FILE  report the ratios that got worse since the run that wrote FILE
   --record        write the figures of the parts that ran to docs/reference/benchmarks.md or bench/baselines.json;

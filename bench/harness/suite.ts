@@ -56,7 +56,7 @@ export interface Effort {
   readonly latencyMs: number
   readonly throughputMs: number
   readonly idleMs: number
-  /** The share of its runs, its files or its duration that `files/home` or a part of `scale` uses. */
+  /** The share of its runs, its files or its duration that `files/home` or a part of `scale` or `features` uses. */
   readonly fraction: number
   /** True: a suite leaves out long waits, and all contenders but one to compare with. */
   readonly isQuick: boolean

@@ -109,7 +109,7 @@ async function listByCommand(asked: Asked, filter: RunFilter, isEmpty = false): 
 }
 
 export async function runCommand(
-  { store, packageFolder }: Pick<Asked, 'store' | 'packageFolder'>,
+  { store, packageFolder }: { readonly store: Pick<KeptStore, 'home' | 'url'>; readonly packageFolder: string },
   words: readonly string[],
 ): Promise<string> {
   const env = { ...process.env, CARDUMEN_HOME: store.home, CARDUMEN_ENGINE: store.url }
