@@ -6,6 +6,19 @@ export function chunksOf<Item>(items: readonly Item[], itemsMax: number): Item[]
   return chunks
 }
 
+/** Like `chunksOf`, for items that arrive over time. */
+export async function* chunksFrom<Item>(
+  items: Iterable<Item> | AsyncIterable<Item>,
+  itemsMax: number,
+): AsyncGenerator<Item[]> {
+  const chunk: Item[] = []
+  for await (const item of items) {
+    chunk.push(item)
+    if (chunk.length === itemsMax) yield chunk.splice(0)
+  }
+  if (chunk.length > 0) yield chunk
+}
+
 /** Begins a new part when the last has reached `sizeMax`, so a part may exceed it by one item. */
 export function chunksBySize<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number, sizeMax: number): Item[][] {
   const chunks: Item[][] = []

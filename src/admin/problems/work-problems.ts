@@ -23,7 +23,7 @@ import {
 } from '../../services/durable/queues/inspect.ts'
 import { overdueAfterMs, readAllWorkedOff, readWorkedOff } from '../../services/durable/runs/client.ts'
 import { failedRuns, stuckRuns } from '../../services/durable/runs/read/inspect.ts'
-import { conditionOf, scheduleTable } from '../../services/durable/schedules/inspect.ts'
+import { conditionOf, type Previews, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import { readShortage } from '../../services/files/client.ts'
 import { cacheHostsOf, readDrainedHosts } from '../../services/members/drained-hosts.ts'
 import { lostSegments } from '../../services/memory/inspect.ts'
@@ -170,6 +170,7 @@ export async function scheduleProblems(
 ): Promise<Found<ScheduleFacts>> {
   const { member, runs } = system.internals
   const problems: Problem[] = []
+  const previews: Previews = new Map()
   const looks = (await rowsOf(system, scheduleTable)).map(async (row): Promise<ScheduleFacts[]> => {
     const { id, path, nextAtMs, lastAtMs } = row
     const commands = [`cardumen work schedules ${shellWord(path)}`]
@@ -179,7 +180,7 @@ export async function scheduleProblems(
       )
     if (nextAtMs === undefined || nextAtMs === Infinity) return []
     const lateMs = Math.max(0, nowMs - nextAtMs)
-    const { backlog, problems: causes } = await conditionOf(member, runs.starts, id, row)
+    const { backlog, problems: causes } = await conditionOf(member, runs.starts, id, row, previews)
     const told = (['rows', 'start', 'clock', 'run', 'backlog'] as const).flatMap((cause) => causes.get(cause) ?? [])
     let isLate = lateMs > lateMsMax
     // The work is reported as overdue if its calls have stopped.

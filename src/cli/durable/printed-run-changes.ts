@@ -3,6 +3,7 @@ import { InvalidArgumentError } from 'commander'
 import { counted } from '../../admin/units.ts'
 import { changeQuietly, type ChangeOptions, changesAtOnce, unlessRemoved } from '../../admin/run-changes.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
+import { chunksFrom } from '../../base/chunks.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import {
   type Exclusion,
@@ -44,15 +45,12 @@ export function noteLeftOut(unchanged: readonly UnchangedRun[]): void {
 
 /** Retries or cancels the runs, with a line for each. Resolves to their number. */
 export async function changeEach(runs: Runs, found: AsyncIterable<Keyed>, options: Options): Promise<number> {
-  const page: Keyed[] = []
   const unchanged: UnchangedRun[] = []
   let count = 0
-  for await (const run of found) {
-    count++
-    page.push(run)
-    if (page.length === changesAtOnce) unchanged.push(...(await changeSome(runs, page.splice(0), options)))
+  for await (const page of chunksFrom(found, changesAtOnce)) {
+    count += page.length
+    unchanged.push(...(await changeSome(runs, page, options)))
   }
-  unchanged.push(...(await changeSome(runs, page, options)))
   noteLeftOut(unchanged)
   return count
 }

@@ -4,9 +4,11 @@ import { hiddenFields } from '../../admin/hiding.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
 import { counted } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
+import { chunksFrom } from '../../base/chunks.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { EmptiedJob } from '../../services/durable/queues/client.ts'
-import type { EndedJob, FailedJob, Queue, QueueDescription } from '../../services/durable/run-types.ts'
+import type { EndedJob, FailedJob, QueueDescription } from '../../services/durable/run-types.ts'
+import type { System } from '../../services/system.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import {
   argument,
@@ -27,6 +29,10 @@ import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { exclusionsFor, unlessRemoved } from '../../admin/run-changes.ts'
 import { changeEach, includeOption, noteIfUnreadable, printChange } from './printed-run-changes.ts'
+
+/** Jobs that are described together share their queries. In JSON, each has all its steps in memory. */
+const outlinesAtOnce = 64
+const journalsAtOnce = 8
 
 const actions = [
   'pause',
@@ -93,7 +99,7 @@ export const queuesCommand = defineCommand({
     await using system = await joinExisting(options)
     const { hasAnyWorker } = await import('../../services/durable/runs/client.ts')
     const hasWorkers = await hasAnyWorker(system.internals.member)
-    if (path === undefined) return await list(await system.internals.queues.all(), hasWorkers, isJson)
+    if (path === undefined) return await list(system, hasWorkers, isJson)
     const { capability } = await system.internals.resources.existing(path, ['queue'])
     const queue = system.queue(capability)
     const isDeliberate = options.yes === true || (options.olderThan ?? 0) > 0
@@ -170,12 +176,14 @@ async function follow(jobs: AsyncIterable<EndedJob>, isJson: boolean): Promise<v
   }
 }
 
-async function list(queues: readonly Queue[], hasWorkers: boolean, isJson: boolean): Promise<void> {
+async function list({ internals }: System, hasWorkers: boolean, isJson: boolean): Promise<void> {
+  const { describeQueues } = await import('../../services/durable/queues/inspect.ts')
+  const queues = await internals.queues.all()
   const rows: QueueDescription[] = []
   {
     using progress = new ProgressBar('Counting jobs', queues.length)
-    for (const queue of queues) {
-      rows.push(await queue.describe())
+    for await (const row of describeQueues(internals.member, queues, isJson)) {
+      rows.push(row)
       progress.advanceTo(rows.length)
     }
   }
@@ -195,23 +203,26 @@ function show(queue: QueueDescription, hasWorkers: boolean, isJson: boolean): vo
 
 async function listFailed(jobs: AsyncIterable<FailedJob>, isJson: boolean): Promise<void> {
   let isEmpty = true
-  for await (const job of jobs) {
-    const run = await job
-      .describe(isJson ? {} : { stepsLimit: 0 })
-      .catch(unlessRemoved)
-      .catch(noteIfUnreadable)
-    if (run === undefined) continue
+  for await (const some of chunksFrom(jobs, isJson ? journalsAtOnce : outlinesAtOnce)) {
+    const lines = (await Promise.all(some.map((job) => lineOf(job, isJson)))).filter((line) => line !== undefined)
+    if (lines.length === 0) continue
     isEmpty = false
-    const cells = [
-      timeText(job.failedAtMs),
-      run.key,
-      run.functionName,
-      hiddenFields().inText(run.problem ?? valueText(run.error)),
-    ]
-    print(isJson ? JSON.stringify(plain(run, false, errorFacts)) : oneLine(cells.join('  ')))
+    for (const line of lines) print(line)
     await outputDrained()
   }
   if (isEmpty && !isJson) note('There are no failed jobs.')
+}
+
+/** Undefined if the job is gone, or cannot be read. */
+async function lineOf(job: FailedJob, isJson: boolean): Promise<string | undefined> {
+  const run = await job
+    .describe(isJson ? {} : { stepsLimit: 0 })
+    .catch(unlessRemoved)
+    .catch(noteIfUnreadable)
+  if (run === undefined) return undefined
+  if (isJson) return JSON.stringify(plain(run, false, errorFacts))
+  const failure = hiddenFields().inText(run.problem ?? valueText(run.error))
+  return oneLine([timeText(job.failedAtMs), run.key, run.functionName, failure].join('  '))
 }
 
 function columnsOf(hasWorkers: boolean, queues: readonly QueueDescription[]): readonly Column<QueueDescription>[] {

@@ -10,6 +10,7 @@ import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../simulator/members/world.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import type { System } from '../system.ts'
+import { describeQueues } from './queues/inspect.ts'
 import { declaresSteps } from './replay/function-flags.ts'
 import type { DurableModule } from './run-types.ts'
 import { defineWork } from './work/interface.ts'
@@ -144,4 +145,46 @@ describe('three steps beside two idle workers', () => {
       declaresSteps(() => threeSteps()),
       3,
     ))
+})
+
+describe('a listing', () => {
+  const work = defineWork('listed', { run: () => undefined })
+  const numbers = [...Array(12).keys()]
+
+  function play(director: (system: System) => Promise<void>): Promise<void> {
+    return playOnHosts(async (world) => await world.on('m1', director), { members: 1, hosts: 1, sites: 1 })
+  }
+
+  it('of queues counts their jobs in one query, and agrees with each description', ({ mock }) =>
+    play(async (system) => {
+      const { member, queues } = system.internals
+      await system.serve(work)
+      for (const number of numbers) {
+        const queue = system.queue(`/queues/${number}`, { concurrency: 1 + number })
+        await system
+          .open(work)
+          .run.with({ queue, delayMs: (number % 2) * 3_600_000 })
+          .start()
+      }
+      await sleep(member.clock, 1_000, undefined)
+      const all = await queues.all()
+      const alone = await Promise.all(all.map((queue) => queues.listed(queue).describe()))
+      assert.deepEqual(await Array.fromAsync(describeQueues(member, all, true)), alone)
+      const reads = (['count', 'find', 'queues'] as const).map((name) => mock.method(member.engine.runs, name).mock)
+      await Array.fromAsync(describeQueues(member, all, false))
+      assert.deepEqual(
+        reads.map((each) => each.callCount()),
+        [1, 0, 1],
+      )
+    }))
+
+  it('of schedules reads the declaration of their work once', ({ mock }) =>
+    play(async (system) => {
+      await system.serve(work)
+      for (const number of numbers)
+        await system.schedule(`/schedules/${number}`, { every: 3_600_000 }, system.open(work).run)
+      const previews = mock.method(system.internals.runs.starts.declarations, 'preview').mock
+      assert.equal((await Array.fromAsync(system.internals.schedules.list())).length, numbers.length)
+      assert.equal(previews.callCount(), 1)
+    }))
 })

@@ -1,6 +1,7 @@
 /** Declares, steers and describes queues. It works on the engine alone, so it needs no live worker. */
 import { isUnexpected } from '../../../base/background-errors.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
+import { chunksFrom } from '../../../base/chunks.ts'
 import { withSource } from '../../../base/held-source.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import {
@@ -46,6 +47,7 @@ import {
   type RunCallOptions,
   type Runs,
   untilClaimsSettled,
+  type CountOrHeld,
   withHeldRuns,
 } from '../runs/client.ts'
 import {
@@ -218,17 +220,15 @@ export class Queues {
     return id !== undefined && among?.includes(id) !== false && (await this.#limits.awaitsReview(id, reviewer))
   }
 
-  /** For the command line: every queue, including queues whose name was removed. */
-  async all(): Promise<readonly Queue[]> {
-    return (await this.byPath()).map(([, queue]) => queue)
+  /** For tools: every queue, including queues whose name was removed. */
+  async all(): Promise<readonly ListedQueue[]> {
+    const entries = await entriesBelow(this.#parts.member.engine, registryPrefix)
+    const queues = entries.map((entry) => ({ id: entry.key.slice(registryPrefix.length), path: pathOf(entry) }))
+    return queues.toSorted((left, right) => (left.path < right.path ? -1 : 1))
   }
 
   async byPath(): Promise<(readonly [string, Queue])[]> {
-    const entries = await entriesBelow(this.#parts.member.engine, registryPrefix)
-    const queues = entries.map((entry) => ({ id: entry.key.slice(registryPrefix.length), path: pathOf(entry) }))
-    return queues
-      .toSorted((left, right) => (left.path < right.path ? -1 : 1))
-      .map((queue) => [queue.path, this.listed(queue)])
+    return (await this.all()).map((queue) => [queue.path, this.listed(queue)])
   }
 
   /** For tools: a handle for a queue that was found in the engine. */
@@ -426,7 +426,7 @@ class QueueClient implements Queue {
     const { unless = exclusions, deadlineMs, onUnchanged, ...wait } = options
     await this.#find(steer, wait)
     let count = 0
-    for await (const jobs of inPages(this.failed(wait), changesAtOnce)) {
+    for await (const jobs of chunksFrom(this.failed(wait), changesAtOnce)) {
       const retries = jobs.map((job) => job.retry({ ...wait, unless, deadlineMs, onUnchanged }).catch(unlessRemoved))
       count += (await Promise.all(retries)).filter(Boolean).length
     }
@@ -470,7 +470,7 @@ class QueueClient implements Queue {
       const isCancelled = parts.runs.get(key).cancel(wait).catch(recoverWith(false, 'run-unknown'))
       return { key, outcome: await isCancelled.catch(ifUnreadable) }
     }
-    for await (const keys of inPages(unfinishedJobs(parts.member.engine, id), changesAtOnce))
+    for await (const keys of chunksFrom(unfinishedJobs(parts.member.engine, id), changesAtOnce))
       yield await Promise.all(keys.filter(isMeant).map(cancel))
   }
 
@@ -481,7 +481,7 @@ class QueueClient implements Queue {
     return await withSource(keys, { subject: 'The source of remove', isShareable: true }, async (held) => {
       const { id, ask } = await this.#open(steer, options)
       let count = 0
-      for await (const page of inPages(typeof held === 'string' ? [held] : held, keysPerPage)) {
+      for await (const page of chunksFrom(typeof held === 'string' ? [held] : held, keysPerPage)) {
         const parts = this.#parts()
         const named = [...new Set(page.map((key) => parts.runs.get(key).key))]
         const held = await parts.runs.committed.apply(options, named)
@@ -537,15 +537,6 @@ export async function* unfinishedJobs(engine: Engine, id: string): AsyncGenerato
     yield* entries.map(({ key }) => key)
 }
 
-async function* inPages<Item>(items: Iterable<Item> | AsyncIterable<Item>, itemsMax: number): AsyncGenerator<Item[]> {
-  const page: Item[] = []
-  for await (const item of items) {
-    page.push(item)
-    if (page.length === itemsMax) yield page.splice(0)
-  }
-  if (page.length > 0) yield page
-}
-
 export function ifUnreadable(error: unknown): CardumenError {
   if (isUnreadable(error)) return error
   throw error
@@ -583,8 +574,17 @@ export async function describeQueue(
 async function countJobs(engine: Engine, queue: string): Promise<QueueCounts & Pick<QueueDescription, 'owner'>> {
   const states = [...unfinishedStates, 'failed', 'stopped'] as const
   const found = await engine.runs.count({ queue, states }, ['queue', 'state', 'owner', 'isExempt'])
-  const counts = queueCountsOf(await withHeldRuns(engine, found))
-  const owner = found.find(({ state }) => state === 'running')?.owner ?? (await workerOfLatestJob(engine, queue))
+  return await countsWithOwner(engine, queue, await withHeldRuns(engine, found))
+}
+
+export async function countsWithOwner(
+  engine: Engine,
+  queue: string,
+  found: readonly CountOrHeld[],
+): Promise<QueueCounts & Pick<QueueDescription, 'owner'>> {
+  const counts = queueCountsOf(found)
+  const claimed = found.find(({ state }) => state === 'running' || state === 'held')
+  const owner = claimed?.owner ?? (await workerOfLatestJob(engine, queue))
   return owner === undefined ? counts : { ...counts, owner: memberOf(owner as Address) }
 }
 

@@ -1,16 +1,18 @@
 /** Reads queues for tools. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../base/chunks.ts'
 import type { Address } from '../../../base/identifiers.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { sleep } from '../../../kernel/sleep.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { QueueSettings, RunCount, RunEntry, RunSelector } from '../../../platform/run-store.ts'
+import { request } from '../../../store/engine-request.ts'
 import { tableById } from '../../../store/row-formats.ts'
 import type { QueueLevel } from '../../members/metrics/inspect.ts'
 import { type CountOrHeld, readableRunOf, readWorkerRow, withHeldRuns } from '../runs/client.ts'
 import { retryingOf, totalOf } from '../runs/read/inspect.ts'
 import type { QueueCounts, QueueDescription, StoredLimits } from '../run-types.ts'
-import { describeQueue, ifUnreadable, type ListedQueue } from './client.ts'
+import { countsWithOwner, describeQueue, ifUnreadable, type ListedQueue } from './client.ts'
 import { countedStateOf, queueCountsOf, registryPrefix, unfinishedStates } from './rows.ts'
 
 const states = ['ready', 'running', 'waiting', 'failed'] as const
@@ -18,6 +20,9 @@ const states = ['ready', 'running', 'waiting', 'failed'] as const
 const storedStates = [...states, 'stopped'] as const
 const countedFacts = ['queue', 'state', 'owner', 'isExempt'] as const
 const readyRunsMax = 2_000
+/** Counting this many jobs costs about as much as one more query. */
+const shortJobsMax = 1_000
+const queuesAtOnce = 64
 const watchedJobsMax = 32
 const backoffJobsMax = 256
 const lookEveryMs = 100
@@ -58,25 +63,55 @@ export async function surveyQueues(
   queues: readonly ListedQueue[],
   jobsMax: number,
 ): Promise<QueueSurvey[]> {
+  const known = await readTogether(reader.engine, queues, jobsMax)
+  return await Promise.all(
+    known.map(({ queue, counts, settings }) => surveyQueue(reader, queue, jobsMax, counts, settings)),
+  )
+}
+
+/**
+ * Like `Queue.describe` for each, in their order. Unless the queues are long, all share two queries.
+ * @param hasOwners - false spares the search for the `owner` of an idle queue, and may leave it out.
+ */
+export async function* describeQueues(
+  member: Pick<Member, 'engine' | 'clock' | 'endError'>,
+  queues: readonly ListedQueue[],
+  hasOwners: boolean,
+): AsyncGenerator<QueueDescription> {
+  const { engine } = member
+  const known = await request(member, { subject: 'describe queues' }, () => readTogether(engine, queues, shortJobsMax))
+  const describe = ({ queue, counts, settings }: KnownQueue): Promise<QueueDescription> =>
+    request(member, { subject: `describe ${queue.path}` }, async () => {
+      const counted = counts && (hasOwners ? await countsWithOwner(engine, queue.id, counts) : queueCountsOf(counts))
+      return await describeQueue(engine, queue, counted, settings)
+    })
+  // The exact count of a long queue may need all of its time limit.
+  for (const some of chunksOf(known, known[0]?.counts === undefined ? 1 : queuesAtOnce))
+    yield* await Promise.all(some.map(describe))
+}
+
+/** What the shared queries have found out about a queue. */
+interface KnownQueue {
+  readonly queue: ListedQueue
+  readonly counts: readonly CountOrHeld[] | undefined
+  readonly settings: QueueSettings | undefined
+}
+
+/** The counts are exact. They are unset if the system has `jobsMax` runs to count for each queue, or more. */
+async function readTogether(engine: Engine, queues: readonly ListedQueue[], jobsMax: number): Promise<KnownQueue[]> {
   if (queues.length === 0) return []
-  const store = reader.engine.runs
   const runsMax = queues.length * jobsMax
   const [together, settings] = await Promise.all([
-    store.count({ states: storedStates }, countedFacts, runsMax).then((counts) => withHeldRuns(reader.engine, counts)),
+    engine.runs.count({ states: storedStates }, countedFacts, runsMax).then((counts) => withHeldRuns(engine, counts)),
     // If the settings of one queue are unreadable, each reads its own.
-    store.queues(queues.map(({ id }) => id)).catch(ifUnreadable),
+    engine.runs.queues(queues.map(({ id }) => id)).catch(ifUnreadable),
   ])
   const byQueue = totalOf(together) < runsMax ? Map.groupBy(together, ({ queue }) => queue) : undefined
-  const surveys = queues.map((queue, at) =>
-    surveyQueue(
-      reader,
-      queue,
-      jobsMax,
-      byQueue && (byQueue.get(queue.id) ?? []),
-      isCardumenError(settings) ? undefined : settings[at],
-    ),
-  )
-  return await Promise.all(surveys)
+  return queues.map((queue, at) => ({
+    queue,
+    counts: byQueue && (byQueue.get(queue.id) ?? []),
+    settings: isCardumenError(settings) ? undefined : settings[at],
+  }))
 }
 
 /** Counts up to `jobsMax` jobs of each state. */

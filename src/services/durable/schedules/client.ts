@@ -16,7 +16,7 @@ import { checkTarget, type Resources, type ResourceTarget } from '../../naming/r
 import type { Resource } from '../../naming/resources/interface.ts'
 import { admit } from './backlog.ts'
 import { ambiguityIn, calendarOf, continuedFrom, instantText, intervalInWords, zoneOffsetOf } from './calendar.ts'
-import { conditionOf, overlapOf, scheduleTable } from './inspect.ts'
+import { conditionOf, overlapOf, type Previews, scheduleTable } from './inspect.ts'
 import {
   missedChoices,
   overlapChoices,
@@ -258,8 +258,10 @@ export class ScheduleClient implements Schedules {
 
   /** All schedules of the system, whatever this process's rights are, for the command line. */
   async *list(): AsyncGenerator<ScheduleDescription> {
-    for await (const { entries } of pagesOf(this.#parts.member.engine, schedulePrefix))
-      yield* await Promise.all(entries.map((entry) => this.describe(scheduleTable.read(entry))))
+    for await (const { entries } of pagesOf(this.#parts.member.engine, schedulePrefix)) {
+      const previews: Previews = new Map()
+      yield* await Promise.all(entries.map((entry) => this.describe(scheduleTable.read(entry), previews)))
+    }
   }
 
   /** Lets every schedule whose instant has come continue from now, as after a pause of its own. */
@@ -281,11 +283,12 @@ export class ScheduleClient implements Schedules {
 
   /** A queue must not be destroyed under a schedule, whose runs would lose their limits. @throws CardumenError `queue-in-use`. */
   async checkUnused(queueId: string): Promise<void> {
+    const previews: Previews = new Map()
     for await (const entry of entriesOf(this.#parts.member.engine, schedulePrefix)) {
       const row = scheduleTable.read(entry)
       if (
         isReadable(row) &&
-        (await declaredOf(this.#parts.durable.starts, row, 'read')).template.job?.queue === queueId
+        (await declaredOf(this.#parts.durable.starts, row, previews)).template.job?.queue === queueId
       )
         throw new CardumenError('queue-in-use', `The schedule ${row.path} puts its runs into the queue.`, {
           hint: 'Declare the schedule without this queue, or remove it with "cardumen work schedules PATH --remove".',
@@ -385,12 +388,12 @@ export class ScheduleClient implements Schedules {
     })
   }
 
-  async describe(row: ScheduleRow & { readonly id: string }): Promise<ScheduleDescription> {
+  async describe(row: ScheduleRow & { readonly id: string }, previews?: Previews): Promise<ScheduleDescription> {
     if (!isReadable(row)) return { ...unreadable, path: row.path }
     const { member, durable } = this.#parts
     const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped, endAtMs } = row
     const { module, functionName } = row.template
-    const { overlap, backlog, currentRun, problems } = await conditionOf(member, durable.starts, row.id, row)
+    const { overlap, backlog, currentRun, problems } = await conditionOf(member, durable.starts, row.id, row, previews)
     const problem = [await durable.problemOfModule(module), ...problems.values()].filter(Boolean).join(' ')
     const lastRun = lastRunOf(row)
     return {

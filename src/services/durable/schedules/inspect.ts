@@ -14,6 +14,7 @@ import {
   duePrefixOf,
   declaredOf,
   lastRunOf,
+  type Previews,
   readSchedule,
   replacementOf,
   schedulePrefix,
@@ -22,7 +23,7 @@ import {
 
 export { duePrefix as scheduleDuePrefix } from './rows.ts'
 
-export { readSchedule, type ScheduleRow, templateAt } from './rows.ts'
+export { type Previews, readSchedule, type ScheduleRow, templateAt } from './rows.ts'
 
 export const scheduleTable = tableById<ScheduleRow>(schedulePrefix)
 /** A longer backlog is a problem. */
@@ -50,9 +51,10 @@ export async function conditionOf(
   starts: Starts,
   id: string,
   row: ScheduleRow,
+  previews: Previews = new Map(),
 ): Promise<ScheduleCondition> {
   try {
-    const { template, refusal } = await declaredOf(starts, row, 'read')
+    const { template, refusal } = await declaredOf(starts, row, previews)
     const condition = await readCondition(member, id, { ...row, template })
     if (refusal === undefined || row.nextAtMs === Infinity) return condition
     const problem = `The runs of the schedule fail under the current defaults: ${refusal.message} Declare the schedule again with options and arguments that fit.`

@@ -311,28 +311,33 @@ export function lastRunOf(row: ScheduleRow): string | undefined {
 /**
  * The template of a run that the schedule starts now. It has the defaults of the current release, or those of its declarer
  * if the instances of that release disagree. Only a start may create the declared queue.
+ * @param previews - set for a caller that only reads.
  */
 export async function declaredOf(
   starts: Starts,
   { template, asGiven }: ScheduleRow,
-  purpose: 'start' | 'read' = 'start',
+  previews?: Previews,
 ): Promise<Declared> {
   const { module, functionName, input } = template
   const given = asGiven === undefined ? template : { ...asGiven, module, input }
   const asDeclared = { template, check: noChange }
   if (given.given === undefined) return asDeclared
-  const cached = purpose === 'read' ? undefined : await starts.declarations.of(module)
+  const cached = previews === undefined ? await starts.declarations.of(module) : undefined
+  const preview = () => starts.declarations.preview(module)
   // No condition fails when a dispute ends.
-  const known =
-    cached === undefined || cached.disputes?.has(functionName) ? await starts.declarations.preview(module) : cached
+  const isCurrent = cached !== undefined && cached.disputes?.has(functionName) !== true
+  const known = isCurrent ? cached : await (previews?.getOrInsertComputed(module, preview) ?? preview())
   if (asGiven !== undefined && known.disputes?.has(functionName)) return asDeclared
   if (cached !== undefined && known !== cached) starts.declarations.distrust([cached.condition])
-  const declared = await starts.declaredBy(known, given, purpose === 'read')
+  const declared = await starts.declaredBy(known, given, previews !== undefined)
   const isUndeclared = declared.template.given !== undefined && declared.refusal === undefined
   const queues = [template.job?.queue, declared.template.job?.queue]
   const isOfOthers = queues[0] !== queues[1] && queues.every((id) => known.separateQueues?.includes(id ?? ''))
   return isUndeclared || isOfOthers ? { ...declared, template } : declared
 }
+
+/** The declarations that one reader of schedules has read, by module. It commits nothing, so it needs each only once. */
+export type Previews = Map<string, ReturnType<Starts['declarations']['preview']>>
 
 export function templateAt(template: RunTemplate, plannedAtMs: number): RunTemplate {
   return { ...template, input: withItem(template.input, { plannedAtMs } satisfies Planned) }
