@@ -14,6 +14,11 @@ export interface Writer extends Pick<Engine, 'transact'> {
    * later write, so an applier may remove it under a condition of its own.
    */
   checkUnapplied(this: void): Promise<void>
+  /**
+   * From now on, a commit or a refusal counts only for this many of the writes, from the first. The applier is then called again
+   * with the rest. Not for writes with shared partitions.
+   */
+  limitTo(this: void, count: number): void
 }
 
 export interface Placement {

@@ -57,9 +57,14 @@ export interface AppliedPage {
   readonly warning: string | undefined
 }
 
-/** The rows that one call of an applier gets. */
+type Rows = readonly [PlacedRow, ...PlacedRow[]]
+
+/** The rows that an applier gets together. */
 class Unit {
-  readonly rows: readonly [PlacedRow, ...PlacedRow[]]
+  readonly all: Rows
+  appliedCount = 0
+  /** Those for which the next commit counts. */
+  rows: Rows
   /** The previous unit of each of its partitions. */
   readonly earlier: Unit[] = []
   readonly later: Unit[] = []
@@ -69,8 +74,14 @@ class Unit {
   /** Set once its transaction has succeeded. */
   result: TransactionResult | undefined
 
-  constructor(rows: readonly [PlacedRow, ...PlacedRow[]]) {
+  constructor(rows: Rows) {
+    this.all = rows
     this.rows = rows
+  }
+
+  /** Makes this many of the remaining rows the current ones. */
+  limitTo(count: number): void {
+    this.rows = this.all.slice(this.appliedCount, this.appliedCount + count) as unknown as Rows
   }
 }
 
@@ -111,11 +122,11 @@ export class StagedPage {
       return this.#run(unit, previous)
     })
     const ends = await Promise.all(running)
-    const rowsWith = (end: End): PlacedRow[] => units.flatMap((unit, at) => (ends[at] === end ? unit.rows : []))
+    const left = units.flatMap(({ all, appliedCount }) => all.slice(appliedCount))
     const isCurrent = ends.every((end) => end === 'applied' || end === 'held')
     return {
-      applied: rowsWith('applied'),
-      held: isCurrent ? rowsWith('held').sort((left, right) => left.row.position - right.row.position) : undefined,
+      applied: units.flatMap(({ all, appliedCount }) => all.slice(0, appliedCount)),
+      held: isCurrent ? left.sort((one, other) => one.row.position - other.row.position) : undefined,
       isOvertaken: ends.find((end) => end !== 'held') === 'overtaken',
       warning: this.#warning,
     }
@@ -141,13 +152,26 @@ export class StagedPage {
     let end: End = 'held'
     try {
       const before = previous === undefined ? 'applied' : await previous.ended.promise
-      end = before === 'applied' ? await this.#applyOrRefuse(unit) : before
-    } catch (error) {
-      end = unit.result === undefined ? this.#endAfter(error) : 'applied'
+      end = before === 'applied' ? await this.#applyAll(unit) : before
     } finally {
       unit.ended.resolve(end)
     }
     return end
+  }
+
+  async #applyAll(unit: Unit): Promise<End> {
+    while (unit.appliedCount < unit.all.length) {
+      unit.limitTo(Infinity)
+      unit.result = undefined
+      try {
+        const end = await this.#applyOrRefuse(unit)
+        if (end !== 'applied') return end
+      } catch (error) {
+        if (unit.result === undefined) return this.#endAfter(error)
+      }
+      unit.appliedCount += unit.rows.length
+    }
+    return 'applied'
   }
 
   #endAfter(error: unknown): End {
@@ -163,6 +187,7 @@ export class StagedPage {
     const writer: Writer = {
       transact: (transaction) => this.#commit(unit, transaction),
       checkUnapplied: () => this.#checkUnapplied(row),
+      limitTo: (count) => unit.limitTo(count),
     }
     const applier = this.#parts.appliers[write.kind]
     if (refusal !== undefined) return await this.#refuse(unit, refusal)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
 import { z } from 'zod'
+import { signalSource } from '../../base/signal.ts'
 import { defineService } from '../../kernel/service.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import { step } from '../../node/jobs/imported-step.ts'
@@ -12,7 +13,7 @@ import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.
 import type { System } from '../system.ts'
 import { describeQueues } from './queues/inspect.ts'
 import { declaresSteps } from './replay/function-flags.ts'
-import type { DurableModule } from './run-types.ts'
+import type { DurableModule, RunHandle } from './run-types.ts'
 import { defineWork } from './work/interface.ts'
 
 const tripMs = 200
@@ -145,6 +146,58 @@ describe('three steps beside two idle workers', () => {
       declaresSteps(() => threeSteps()),
       3,
     ))
+})
+
+describe('a burst of messages to one run', () => {
+  const work = defineWork('inbox', {
+    async collect(this: void, count: number) {
+      const values: number[] = []
+      while (values.length < count) values.push(await step.receive('item', z.number()))
+      return values
+    },
+  })
+
+  function play(count: number, director: (run: RunHandle, system: System) => Promise<void>): Promise<void> {
+    const direct = async (world: World): Promise<void> => {
+      await world.on('m1', async (system) => {
+        await system.serve(work)
+        const run = await system.open(work).collect.start(count)
+        await world.sleep(1_000)
+        await director(run, system)
+      })
+    }
+    return playOnHosts(direct, { members: 1, hosts: 1, sites: 1 })
+  }
+
+  it('shares its commits, and keeps its order', ({ mock }) =>
+    play(100, async (run, system) => {
+      const writes = mock.method(system.internals.member.engine, 'transact').mock
+      const values = [...Array(100).keys()]
+      await Promise.all(values.map((value) => run.send('item', value)))
+      const deliveries = writes.calls.filter((call) =>
+        call.arguments[0].runs?.some(({ parts }) => parts?.some(({ name }) => name === 'sent/')),
+      )
+      assert.ok(deliveries.length < 10, `${deliveries.length} commits`)
+      assert.deepEqual(await run.result(), values)
+    }))
+
+  it('stores no key twice, and nothing that its caller has given up', () =>
+    play(4, async (run) => {
+      const stop = signalSource()
+      await run.send('item', 1, { key: 'old' })
+      const sends = Promise.allSettled([
+        run.send('item', 2),
+        run.send('item', -1, { signal: stop.signal }),
+        run.send('item', 3, { key: 'new' }),
+        run.send('item', 3, { key: 'new' }),
+        run.send('item', 1, { key: 'old' }),
+        run.send('item', 4),
+      ])
+      stop.abort()
+      const refused = (await sends).flatMap((each, at) => (each.status === 'rejected' ? at : []))
+      assert.deepEqual(refused, [1])
+      assert.deepEqual(await run.result(), [1, 2, 3, 4])
+    }))
 })
 
 describe('a listing', () => {

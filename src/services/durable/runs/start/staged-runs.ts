@@ -16,6 +16,7 @@ import { cancellingRun, isBeingCancelled, retryWhileCancelling } from '../state/
 import { noChange } from '../state/run-transactions.ts'
 import { type Claim, isFree, isFreedByCancellation, isPending } from '../create/key-reuse.ts'
 import { endedRun, heldUntilMsOf, mayBeHeld, type MessageParts, storeMessage, wasSent } from '../wait/inbox-messages.ts'
+import type { LaterMessages } from '../wait/later-messages.ts'
 import type { Message } from '../wait/spare-messages.ts'
 import { recallRuns } from '../state/fresh-claims.ts'
 import { existingRun, hasEnded, readRun, runPartitionOf, type StoredRun } from '../state/rows.ts'
@@ -139,10 +140,30 @@ type RunAppliers = { start: Applier<StagedStart> } & Record<StagedMessage['kind'
 
 export function runAppliers(parts: Parts): RunAppliers {
   const send: Applier<StagedMessage> = {
-    apply: ([message], writer) =>
-      withStoredKey(message.run, (run) =>
-        storeMessage(parts, run, message, new WriteGuard(writer), { heldUntilMs: -Infinity }),
-      ),
+    countTogether(writes) {
+      const { kind, run } = writes[0] as StagedMessage
+      const other = writes.findIndex((write) => write.kind !== kind || (write as StagedMessage).run !== run)
+      return other === -1 ? writes.length : other
+    },
+    apply([message, ...rest], writer) {
+      writer.limitTo(1)
+      const later: LaterMessages = {
+        messages: () => rest,
+        async commit(change, count) {
+          writer.limitTo(1 + count)
+          let succeeded = false
+          try {
+            succeeded = (await writer.transact(change)).succeeded
+            return succeeded
+          } finally {
+            if (!succeeded) writer.limitTo(1)
+          }
+        },
+      }
+      return withStoredKey(message.run, (run) =>
+        storeMessage(parts, run, message, new WriteGuard(writer), { heldUntilMs: -Infinity, later }),
+      )
+    },
   }
   return {
     start: {

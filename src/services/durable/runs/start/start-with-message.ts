@@ -18,7 +18,7 @@ import { firstRow, noChange, type RunChange, startOf, together } from '../state/
 import { arrivalOf } from '../decide/owner-decisions.ts'
 import { type Claim, isFree, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import {
-  deliveryOfMessage,
+  deliveryOfMessages,
   hasUnreadMessage,
   messageIdOf,
   type MessageParts,
@@ -49,7 +49,7 @@ export async function startWithMessage(
       const spec = starts.specOf(declared.template, input, startedAtMs, startId, claim.order)
       const unreadStarts = fingerprintOf([messageIdOf(0)])
       const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
-      const delivery = await deliveryOfMessage(parts, { key, row, version: 0 }, message, 0)
+      const delivery = await deliveryOfMessages(parts, { key, row, version: 0 }, [message], 0)
       if ((await guard.transact(together(declared.check, startOf(key, row), delivery))).succeeded)
         return { isNew: true, runId: startId }
       starts.declarations.distrust(declared.check.conditions)

@@ -5,7 +5,7 @@
  *     sent/MESSAGE    the message with this key was stored, so that a repeated write adds no second one (`spare-messages.ts`)
  */
 import { CardumenError } from '../../../../base/cardumen-error.ts'
-import type { Engine, TransactionResult } from '../../../../platform/engine.ts'
+import type { Condition, Engine, TransactionResult } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { RequestOptions, WriteGuard } from '../../../../store/engine-request.ts'
@@ -19,19 +19,23 @@ import {
   changeOfRun,
   type ClaimRun,
   deliveryOf,
+  inboxWriteOf,
   noChange,
   partUnchanged,
   type RunChange,
   together,
 } from '../state/run-transactions.ts'
 import { cancelPart, inboxPrefix, partsBelow, readInbox, readPart, rowOfPart, sentPrefix } from '../state/run-parts.ts'
-import { type EndedState, existingRow, hasEnded, type StoredRun } from '../state/rows.ts'
+import { type EndedState, existingRow, hasEnded, type InboxItem, type StoredRun } from '../state/rows.ts'
+import { type LaterMessages, sharingMessages } from './later-messages.ts'
 import { joinEarlierMessage, type Message } from './spare-messages.ts'
 
 /** Every execution loads the whole inbox. */
 export const unreadMessagesMax = 1_000
 const unreadFileBytesMax = 2 * contentBytesMax
 const heldMsMax = 5_000
+
+type MessageItem = Extract<InboxItem, { kind: 'message' }>
 
 export interface MessageParts {
   /** Lets this member claim the run that a message wakes. */
@@ -73,34 +77,42 @@ export async function recountOf(engine: Engine, { key, row }: StoredRun): Promis
   return changeOfRun({ key, parts: [{ name: sentPrefix, value }] })
 }
 
-/** The change that delivers a message to a run. `sent` becomes the number of the message. */
-export async function deliveryOfMessage(
+/** The change that delivers messages to a run. `sent` becomes the number of the first. */
+export async function deliveryOfMessages(
   { member, contents }: MessageParts,
   run: StoredRun,
-  { key, isKeyChosen, name, bytes, startsRun }: Message,
+  messages: readonly [Message, ...Message[]],
   sent: number,
   claim?: ClaimRun,
 ): Promise<RunChange> {
-  const id = messageIdOf(sent)
-  const holder = rowNameOf(run.key, inboxPrefix + id)
-  const value = await contents.store(bytes, holder)
   const atMs = member.clock.wallMs()
-  const item = {
-    kind: 'message',
-    id,
-    name,
-    atMs,
-    value,
-    ...(startsRun === true && { startsRun }),
-    ...(isKeyChosen === true && { senderKey: key }),
-  } as const
-  const claimed = awaitsMessage(run.row.state, name) ? await claim?.(run.key, run.row, item) : undefined
+  const items: MessageItem[] = []
+  const conditions: Condition[] = []
+  for (const { key, isKeyChosen, name, bytes, startsRun } of messages) {
+    const id = messageIdOf(sent + items.length)
+    const holder = rowNameOf(run.key, inboxPrefix + id)
+    const value = await contents.store(bytes, holder)
+    conditions.push(...referenceConditions(value, holder))
+    items.push({
+      kind: 'message',
+      id,
+      name,
+      atMs,
+      value,
+      ...(startsRun === true && { startsRun }),
+      ...(isKeyChosen === true && { senderKey: key }),
+    })
+  }
+  const waking = items.find(({ name }) => awaitsMessage(run.row.state, name))
+  const claimed = waking && (await claim?.(run.key, run.row, waking))
+  const item = waking ?? (items[0] as MessageItem)
   const parts = [
-    { name: sentPrefix + key, value: new Uint8Array(0) },
-    { name: sentPrefix, value: encodeRow({ sent: sent + 1 }) },
+    ...items.filter((each) => each !== item).map(inboxWriteOf),
+    ...messages.map(({ key }) => ({ name: sentPrefix + key, value: new Uint8Array(0) })),
+    { name: sentPrefix, value: encodeRow({ sent: sent + items.length }) },
   ]
   return together(deliveryOf(run, item, atMs, claimed), claimed ? whileWorker(member.address) : noChange, {
-    conditions: referenceConditions(value, holder),
+    conditions,
     then: [],
     runs: [{ key: run.key, parts }],
   })
@@ -115,6 +127,7 @@ export interface MessageTerms {
   readonly heldUntilMs: number
   /** Returns a change to commit with the message, or the error with which the run refuses it. */
   readonly admit?: (run: StoredRun) => Promise<RunChange | Error>
+  readonly later?: LaterMessages | undefined
 }
 
 /** A message is held only briefly, since the cleanup may ask for it much later, or may be waiting for the sender. */
@@ -140,13 +153,16 @@ export async function storeMessage(
   key: string,
   message: Message,
   progress: WriteGuard,
-  { heldUntilMs, admit }: MessageTerms,
+  { heldUntilMs, admit, later }: MessageTerms,
 ): Promise<void> {
   const { engine, clock } = parts.member
-  const names = [sentPrefix, sentPrefix + message.key, cancelPart]
   for (;;) {
+    const candidates = sharingMessages(message, later)
+    const names = [sentPrefix, sentPrefix + message.key, cancelPart, ...candidates.map((each) => sentPrefix + each.key)]
     const [run, found] = await Promise.all([existingRow(engine, key), engine.runs.parts(key, { names })])
-    const [counter, receipt, cancellation] = names.map((name) => found.find((part) => part.name === name))
+    const [counter, receipt, cancellation, ...laterReceipts] = names.map((name) =>
+      found.find((part) => part.name === name),
+    )
     if (receipt !== undefined && (await joinEarlierMessage(parts, key, message, progress))) return
     // The receipt comes first: a message without a key of its own has been passed on with another key.
     if ('successor' in run.row.state && admit === undefined)
@@ -158,21 +174,34 @@ export async function storeMessage(
     // A run that only repeats undos reads nothing. A start waits until it can replace the run.
     const { endedAs } = run.row
     if (endedAs !== undefined) refusal ??= heldUntilMs === Infinity ? cancellingRun(key) : endedRun(endedAs)
-    if (needsLiveRun && (cancellation !== undefined || isOverdue(run.row, clock.wallMs())))
-      refusal ??= cancellingRun(key)
+    const isCancelling = cancellation !== undefined || isOverdue(run.row, clock.wallMs())
+    if (needsLiveRun && isCancelling) refusal ??= cancellingRun(key)
     if (refusal !== undefined) {
       // An earlier attempt may have just stored this message, and so ended the run or filled its inbox.
       if (await joinEarlierMessage(parts, key, message, progress)) return
       throw refusal
     }
+    // A later message that might be repeated, held or refused is left for its own turn.
+    const room = isCancelling ? 0 : unreadMessagesMax - (sent + 1 - run.row.received)
+    const firstLeft = laterReceipts.findIndex((each, at) => each !== undefined || at >= room)
+    const shared = firstLeft === -1 ? candidates : candidates.slice(0, firstLeft)
     // Every message writes the counter, so this also fails if the same message was stored meanwhile.
     const isNext = partUnchanged(key, sentPrefix, counter)
-    const isLive = needsLiveRun ? partUnchanged(key, cancelPart, undefined) : noChange
-    const write = async (claim?: ClaimRun): Promise<TransactionResult> => {
-      const delivery = await deliveryOfMessage(parts, run, message, sent, claim)
-      return await progress.transact(together(delivery, isNext, isLive, also as RunChange))
-    }
-    if ((await (parts.workers?.withClaims(write) ?? write())).succeeded) return
+    const isLive = needsLiveRun || shared.length > 0 ? partUnchanged(key, cancelPart, undefined) : noChange
+    const changeOf = async (claim?: ClaimRun): Promise<RunChange> =>
+      together(
+        await deliveryOfMessages(parts, run, [message, ...shared], sent, claim),
+        isNext,
+        isLive,
+        also as RunChange,
+      )
+    const write = async (claim?: ClaimRun): Promise<TransactionResult> => await progress.transact(await changeOf(claim))
+    // A claim brings its owner only the item that wakes the run.
+    const isStored =
+      later !== undefined && shared.length > 0
+        ? await later.commit(await changeOf(), shared.length)
+        : (await (parts.workers?.withClaims(write) ?? write())).succeeded
+    if (isStored) return
   }
 }
 
