@@ -134,6 +134,7 @@ describe('a call in SQL', needsPostgres, () => {
     [`start('desk', 'echo', (repeat('[', 128) || repeat(']', 128))::jsonb)`, /more than 127 levels/],
     [`start('desk', 'echo', null)`, /SQL null was given as the arguments/],
     [`start('desk', 'echo', '{"id": 1}')`, /must be a JSON array/],
+    [`start('desk', 'echo', to_jsonb(array_fill('a'::text, array[50001])))`, /has 50001 arguments/],
     [`start('desk', 'echo', '[]', null)`, /SQL null was given as the options/],
     [`start('desk', 'echo', '[]', '[]')`, /must be a JSON object/],
     [`start(null, 'echo')`, /needs the names/],
@@ -270,6 +271,25 @@ describe('a call in SQL', needsPostgres, () => {
         if (way.startsWith('cancel')) await assert.rejects(runOf(key).result(), { code: 'cancelled' })
         else assert.equal(await runOf(key).result(), 'yes')
       }
+  })
+
+  it('shares its commit with the next messages to its run, and is refused alone if the inbox is full', async (test) => {
+    await using own = await SqlSite.open(server)
+    own.hold()
+    await own.start('ticket', [{ id: 1 }], later)
+    await own.refused()
+    const commits = test.mock.method(own.system.internals.member.engine, 'transact').mock
+    await own.sql(`select cardumen.send('ticket-1', 'item', to_jsonb(number)) from generate_series(0, 1001) number`)
+    assert.deepEqual(
+      (await own.refused()).map(({ code }) => code),
+      ['capacity-reached', 'capacity-reached'],
+    )
+    assert.ok(commits.callCount() < 60, `${commits.callCount()} commits`)
+    const { messages } = await own.system.runs.get('ticket-1').describe()
+    assert.deepEqual(
+      messages.map(({ value }) => value),
+      [...Array(1_000).keys()],
+    )
   })
 
   it('precedes a message that TypeScript sends in the same transaction', async () => {

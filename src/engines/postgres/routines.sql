@@ -5406,6 +5406,10 @@ begin
   if jsonb_typeof(arguments) <> 'array' then
     raise 'The arguments must be a JSON array.' using errcode = 'invalid_parameter_value', hint = 'Use jsonb_build_array(value).';
   end if;
+  if jsonb_array_length(arguments) > 50000 then
+    raise 'The call has % arguments; a function can take at most 50000.', jsonb_array_length(arguments)
+    using errcode = 'invalid_parameter_value', hint = 'To pass a list as one argument, use jsonb_build_array(list).';
+  end if;
   perform @.check_options(options);
   -- JavaScript would take February 30 for a day in March.
   perform (options ->> 'runAt')::timestamptz;

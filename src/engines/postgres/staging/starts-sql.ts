@@ -16,6 +16,8 @@ const callBytesMax = 64 * 1_048_576
 /** A value that takes more in the form of `jsonb` is measured before anything else. */
 const walkedBytesMax = 8 * 1_048_576
 const nameCharactersMax = 256
+/** A call in JavaScript has its arguments on the stack, which holds about 60,000 of them on a worker. */
+const argumentsMax = 50_000
 
 /** A pattern for the JSON text of a value. It has no backslash, whose meaning would depend on the caller's settings. */
 type Form = readonly [pattern: string, expected: string]
@@ -198,6 +200,10 @@ begin
   perform @.check_json('the arguments', arguments), @.check_json('the options', options);
   if jsonb_typeof(arguments) <> 'array' then
     raise 'The arguments must be a JSON array.' ${invalid}, hint = 'Use jsonb_build_array(value).';
+  end if;
+  if jsonb_array_length(arguments) > ${argumentsMax} then
+    raise 'The call has % arguments; a function can take at most ${argumentsMax}.', jsonb_array_length(arguments)
+      ${invalid}, hint = 'To pass a list as one argument, use jsonb_build_array(list).';
   end if;
   perform @.check_options(options);
   -- JavaScript would take February 30 for a day in March.
