@@ -22,7 +22,8 @@ describe('on PostgreSQL', needsPostgres, () => {
   after(() => server.close())
 
   for (const [offer, runCount, wokenCount] of [
-    [{ runsMax: 20 }, 15, 1],
+    [{ runsMax: 20 }, 1, 1],
+    [{ runsMax: 20 }, 15, 2],
     [{ runsMax: 6 }, 15, 3],
     [{ runsMax: 1, hasMoreRoom: true }, 3, 3],
   ] as const)

@@ -3895,7 +3895,8 @@ begin
 end $$;
 
 -- Wakes idle offers in turn, until they have a slot for each run that has "entered" a lane. One that has fewer free slots
--- fills up, and wakes another. It returns their ids, and negates those of the writer itself, which get no notification.
+-- fills up, and wakes another. Several runs wake at least two, so that one frozen worker cannot hold them all up.
+-- It returns their ids, and negates those of the writer itself, which get no notification.
 -- A worker ignores a notification whose "version" its last claim has seen.
 create function @.wake_workers(entered @.lane_entry[], me bigint, turn bigint, version text)
 returns bigint[] language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
@@ -3946,7 +3947,7 @@ begin
           then pg_notify('cardumen_' || offers[nth][2], concat_ws(',', version, turn))
       end end;
       slot_count := slot_count + offers[nth][3];
-      exit when slot_count >= entry.count;
+      exit when slot_count >= entry.count and nth >= least(entry.count, 2);
     end loop;
   end loop;
   return woken;
