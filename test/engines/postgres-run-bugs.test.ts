@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { Comparison } from '../conformance/run-store-against-model.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { PostgresRunBed } from '../support/postgres-run-bed.ts'
-import { editRoutine } from './fixtures/routines.ts'
+import { editRoutine, orderedClaims } from './fixtures/routines.ts'
 
 /** A search ends at the first difference. The rarest bug shows at seed 39. */
 const seeds = 60
@@ -64,6 +64,7 @@ describe('the model notices', needsPostgres, () => {
     await using bed = await PostgresRunBed.on(server)
     // The model has so few queues that one is rarely parked. Parking at every chance must change no result.
     await editRoutine(server, bed.engine, 'claim_from', /begin/, 'begin may_park := true;')
+    await editRoutine(server, bed.engine, ...orderedClaims)
     await compare(bed, 3)
     await editRoutine(server, bed.engine, 'enter_lane', /entered.wake_ms is not null/, 'false')
     await assert.rejects(compare(bed), isDifference)
