@@ -1,11 +1,13 @@
 /** Shuts a process down gracefully when its platform asks, within the time that the platform gives. */
-import { constants } from 'node:os'
 import process from 'node:process'
 import { invalidOption } from '../../base/cardumen-error.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { StopRequests } from '../../os/stop-requests.ts'
 import type { System } from '../../services/system.ts'
 import { drainMs } from './system-choice.ts'
+
+/** 128 plus the number of SIGINT. The file tracer of Next.js crashes if a chunk with `fs.constants` also imports `os.constants`. */
+const interruptedCode = 130
 
 /**
  * On SIGTERM or Ctrl-C, claims no more runs, lets running steps finish, closes the system and exits. Only a second
@@ -26,7 +28,7 @@ export function exitOnSignal(system: System, server?: { close(onClosed: () => vo
   const requests = new StopRequests()
   const stop = async (signal: NodeJS.Signals): Promise<void> => {
     const request = requests.count(signal)
-    if (request === 'second') process.exit(128 + constants.signals.SIGINT)
+    if (request === 'second') process.exit(interruptedCode)
     if (request === 'copy') return
     system.internals.pauseClaims()
     system.memberships.rejoined.add(() => system.internals.pauseClaims())
