@@ -14,7 +14,7 @@ import { plain } from '../node/local/plain-value.ts'
 import { hiddenFields } from './hiding.ts'
 
 /** What `redacted` leaves of a secret. */
-const redactedSecret = /(?:cap|join|invite)(?::|%3A)…|:…@|password=…/i
+const redactedSecret = /(?:cap|join|invite)(?::|%3A)…|:…@|password=…|\.(?:never|\d{10,15})\.…/i
 
 interface Original {
   readonly stored: unknown

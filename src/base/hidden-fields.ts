@@ -1,10 +1,11 @@
 /**
- * The rule for fields whose values are not shown or searched, such as `password`.
+ * The rule for fields whose values are not shown or searched, such as `password`. `redaction.ts` applies it to what is stored.
  *
  * It goes by names, so it cannot find a secret that is an argument of its own. The variables of a detached program are
  * hidden whatever their names. Hide before you shorten or match.
  */
 import { invalidOption } from './cardumen-error.ts'
+import { label, quotedLength, withoutSecretValues } from './labelled-values.ts'
 import { quotedPrefix } from './quoted-prefix.ts'
 import { isDenseList } from './option-checks.ts'
 
@@ -16,19 +17,6 @@ const usualNames = [
   'cardNumber cvc cvv',
 ].flatMap((line) => line.split(' '))
 
-const colour = String.raw`(?:\x1b\[[\d;]*m)?`
-const anyQuote = String.raw`\\{0,7}["']`
-/** The comma in `[["token","a"]]`. */
-const inPair = String.raw`,(?<=[[,]\s*\[\s*${anyQuote}[\p{L}\d_-]+${anyQuote},)(?=\s*${anyQuote}[^"']*(?:["']\s*\]|$))`
-/** What lies between the two texts of `{ name: 'token', value: 'a' }`. */
-const beforeValue = String.raw`,\s*(?:${anyQuote})?value(?:${anyQuote})?:`
-/** A name and what follows it in JSON, in the output of `console.log`, in a header, a query or a form. */
-const label = new RegExp(
-  String.raw`(?<![\p{L}\d_-])([\p{L}\d_-]+)(\\*["'])?${colour}( => |(?:\]|%5[Dd])?=|${inPair}|${beforeValue}|:(?=[\s"'\\[{])|(?<=["']):)\s*${colour}`,
-  'gu',
-)
-/** What is left of a value that was hidden, and then shortened. */
-const cutMark = /^\\*["'`]?(\[[hiden]*\]?\\*)?…/
 /** In a log, a shorter value is a setting such as `THREADS=4`, which its reader needs. */
 const secretCharactersMin = 6
 
@@ -92,6 +80,10 @@ export class HiddenFields {
     return this.#names.some((each) => whole.endsWith(each))
   }
 
+  hasExactly(name: string): boolean {
+    return this.#names.includes(folded(name))
+  }
+
   /** Copies a decoded value, with `mark` for each hidden one: in objects, errors, maps, pairs and texts. */
   inValue(given: unknown, mark = hiddenMark): unknown {
     const value = isProgram(given) && !this.showsVariablesOf(given.submitter) ? withoutVariables(given, mark) : given
@@ -121,26 +113,7 @@ export class HiddenFields {
   /** Hides the fields that a message or a line of a log quotes, also if the text was cut inside one. */
   inText(given: string, mark = hiddenMark): string {
     const text = this.#variables.size + this.#erased.size === 0 ? given : this.#withoutQuotedVariables(given, mark)
-    let shown = ''
-    let from = 0
-    for (const { 0: whole, 1: name = '', 2: nameQuote, 3: separator, index } of text.matchAll(label)) {
-      if (index < from || !this.has(name)) continue
-      const start = index + whole.length
-      const rest = text.slice(start)
-      const quote = /^\\*["'`]/.exec(rest)?.[0]
-      // The quote in ["Your password:"] ends a text.
-      if (nameQuote === undefined && /^"(,["\n]|[\]}\n]|$)/.test(rest)) continue
-      if (cutMark.test(rest)) continue
-      // In "resetPassword: timed out", the name is that of a function.
-      const isProse = separator === ':' && nameQuote === undefined && /^\p{L}/u.test(rest)
-      if (isProse && !this.#names.includes(folded(name.replace(/^(x|set|proxy)-(auth-)?/i, '')))) continue
-      const length = quote === undefined ? unquotedLength(rest, isProse) : quotedLength(rest, quote)
-      if (length === 0) continue
-      const around = quote ?? nameQuote ?? ''
-      shown += text.slice(from, start) + around + mark + around
-      from = start + length
-    }
-    return shown + text.slice(from)
+    return this.#names.length === 0 ? text : withoutSecretValues(text, this, mark)
   }
 
   #withoutQuotedVariables(text: string, mark: string): string {
@@ -186,33 +159,8 @@ function folded(name: string): string {
   return name.toLowerCase().replaceAll(/[^\p{L}\d]/gu, '')
 }
 
-function isPair(value: unknown): value is [unknown, unknown] {
+export function isPair(value: unknown): value is [unknown, unknown] {
   return Array.isArray(value) && value.length === 2
-}
-
-/** @param quote - has backslashes if the text is JSON inside JSON. */
-function quotedLength(text: string, quote: string): number {
-  let backslashes = 0
-  for (let at = quote.length; at < text.length; at++) {
-    if (text[at] === quote.at(-1) && backslashes % (2 * quote.length) === quote.length - 1) return at + 1
-    backslashes = text[at] === '\\' ? backslashes + 1 : 0
-  }
-  return text.length
-}
-
-function unquotedLength(text: string, mayHaveSpaces: boolean): number {
-  if (/^(null|undefined)\b/.test(text)) return 0
-  if (!/^[[{]/.test(text))
-    return (mayHaveSpaces ? /^[^\p{Cc}"\\]*/u : /^(Bearer |Basic )?[^\s\p{Cc}"'\\&,}]*/u).exec(text)?.[0].length ?? 0
-  let depth = 0
-  for (let at = 0; at < text.length; at++) {
-    const quote = /^\\{0,7}["']/.exec(text.slice(at, at + 8))?.[0]
-    if (quote !== undefined) at += quotedLength(text.slice(at), quote) - 1
-    else if (text[at] === '\u001B') at++
-    else if ('[{'.includes(text.charAt(at))) depth++
-    else if (']}'.includes(text.charAt(at)) && --depth === 0) return at + 1
-  }
-  return text.length
 }
 
 function erasedLength(text: string): number {

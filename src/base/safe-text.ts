@@ -9,13 +9,23 @@
 /** A capability, a join token, an invitation, and a URL's password, before its host or in its query. The first group that matches is kept. */
 const secrets =
   /((?<![a-z])cap:|cap(?::|%3[Aa])(?=A[Q-Za-f]))[\w-]{16,}|((?:join|invite)(?::|%3[Aa]))eyJ[\w-]+|(:\/\/[^\s/:"]*:)[^\s/"]+(?=@)|([?&](?:ssl)?[Pp]assword=)(?:[^\s&"\\]|\\[^\s"])+/g
+/**
+ * The end of a callback token, whose form is `KEY.EXPIRY.SECRET`. A name such as `app.1700000000000.DIGEST` is told from it by
+ * its last part, which is hexadecimal or has no capital letter.
+ */
+const callbackSecret = /(\.(?:never|\d{10,15})\.)(?![\dA-F]{32})(?=[\w-]{0,31}[A-Z])[\w-]{32}/g
 /** Joiners are not among them, because emoji and several scripts need them. */
 const controls = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
 const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
 
 /** Replaces each secret with "…". JSON stays valid. */
 export function redacted(text: string): string {
-  return text.replace(secrets, '$1$2$3$4…')
+  return withCallbackSecretsAs('…', text.replace(secrets, '$1$2$3$4…'))
+}
+
+/** Replaces the secret part of each callback token. */
+export function withCallbackSecretsAs(replacement: string, text: string): string {
+  return text.replace(callbackSecret, `$1${replacement}`)
 }
 
 /** Returns one line, with control characters spelt out as in JSON: `\n`, `\u001b`. One line of JSON keeps its value. */

@@ -58,7 +58,10 @@ export interface RunOutput {
   readonly isReplaying: boolean
   /** @throws CardumenError `cannot-travel`, `too-large`. */
   emit(value: unknown, attempt: object | undefined): void
-  print(level: LogLevel, text: string, attempt: object | undefined, count?: LineCount): void
+  /** Logs what the run's code has printed. Returns the line without its secrets, also in a replay. */
+  print(level: LogLevel, text: string, attempt: object | undefined): string
+  /** Logs a line of an executable. No name hides a value in it, since it may be the program's result. */
+  addLine(level: LogLevel, text: string, attempt: object | undefined, count?: LineCount): void
   report(progress: unknown): void
 }
 

@@ -40,12 +40,16 @@ export interface Span {
   fail(error: unknown): void
 }
 
-/** Runs `work` with the span active, and ends the span with its outcome. Returns a promise only if `work` does. */
-export function within<Result>(span: Span, work: () => Result): Result {
-  return attempt(span, work, (result) => {
+/**
+ * Runs `work` with the span active, and ends the span with its outcome. Returns a promise only if `work` does.
+ * @param shown - gives what the span gets in place of an error.
+ */
+export function within<Result>(span: Span, work: () => Result, shown?: (error: unknown) => unknown): Result {
+  const onResult = (result: unknown): unknown => {
     span.end()
     return result
-  }) as Result
+  }
+  return attempt(span, work, onResult, shown) as Result
 }
 
 /** Like `within` for work that returns an async iterable: the span ends with the iteration. */
@@ -85,9 +89,14 @@ function fileNameOf(module: string): string {
   return module.slice(module.lastIndexOf('/') + 1).replace(/\.[cm]?[jt]sx?(?:[?#].*)?$/, '')
 }
 
-function attempt(span: Span, work: () => unknown, next: (result: unknown) => unknown): unknown {
+function attempt(
+  span: Span,
+  work: () => unknown,
+  next: (result: unknown) => unknown,
+  shown?: (error: unknown) => unknown,
+): unknown {
   const onError = (error: unknown): never => {
-    span.fail(error)
+    span.fail(shown === undefined ? error : shown(error))
     throw error
   }
   try {

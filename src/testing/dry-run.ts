@@ -1,7 +1,9 @@
 /** Replays a saved run against other code, with the rehearsal of production. */
 import { CardumenError } from '../base/cardumen-error.ts'
 import { functionUnknown } from '../base/module-errors.ts'
+import { type Redaction, withoutHook } from '../base/redaction.ts'
 import { messageOf } from '../base/thrown.ts'
+import { captureConsole } from '../node/jobs/emit-and-log.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import { RunningJob } from '../platform/running-job.ts'
 import { workModuleOf, workTargetOf } from '../platform/work-targets.ts'
@@ -25,6 +27,7 @@ import type { Target } from './memory-run.ts'
 import { TestTime } from './test-time.ts'
 import { type ExecutionState, type Middleware, wrapBody } from '../services/durable/replay/middleware.ts'
 import { retryAdviceOf } from '../services/durable/replay/retry-errors.ts'
+import { secrecyOf } from '../services/durable/replay/work-secrecy.ts'
 
 /** A module or a work. */
 export interface CheckedCode extends KnownClasses {
@@ -86,19 +89,22 @@ export async function dryRun(
   } catch (error) {
     return { verdict: 'stops', problem: messageOf(error) }
   }
-  const middleware = (workTargetOf(target)?.work?.() as Work | undefined)?.[workKey].middleware
+  const definition = (workTargetOf(target)?.work?.() as Work | undefined)?.[workKey]
+  const middleware = definition?.middleware
+  const { redaction = withoutHook } = secrecyOf(definition ?? {})
   const hasSteps = run.journal.some((entry) => 'type' in entry)
   const schemas = schemaOf(target)
   try {
     if (schemas !== undefined && run.input.length > 0)
       await argumentsOf(schemas, run, run.functionName, () => undefined)
   } catch (error) {
-    return { verdict: hasSteps ? 'stops' : 'fails', problem: messageOf(error) }
+    return { verdict: hasSteps ? 'stops' : 'fails', problem: redaction.ofMessage(messageOf(error)) }
   }
   // A run without a key only asks whether the function exists.
   if (!hasSteps && (run.key === '' || !lacksValue(run, middleware))) return undefined
   const { clock } = new TestTime(Date.now())
-  const thread = { ...code, clock, system: noSystem }
+  captureConsole()
+  const thread = { ...code, clock, system: noSystem, redaction }
   const begin: Stage['begin'] = (history, standIns) => Replayer.rehearsing(history, thread, standIns, target)
   const stage: Stage = { history: { ...run, code: 'changed' }, clock, begin }
   const replay = async (): Promise<Verdict> => {
@@ -108,7 +114,7 @@ export async function dryRun(
     return 'problem' in verdict || !triesCancellation ? verdict : await skippedStepsIn(stage)
   }
   const verdict = await currentJob.run(new RunningJob(), () =>
-    withSystem(noSystem, () => inContext(run, middleware, replay)),
+    withSystem(noSystem, () => inContext(run, middleware, redaction, replay)),
   )
   if (verdict === undefined || !('problem' in verdict)) return undefined
   // Without their keys, runs with the same problem have the same text.
@@ -126,6 +132,7 @@ async function skippedStepsIn(stage: Stage): Promise<Incompatibility | undefined
 async function inContext(
   run: SavedRun,
   middleware: Middleware | undefined,
+  redaction: Redaction,
   replay: () => Promise<Verdict>,
 ): Promise<Verdict> {
   if (middleware?.execution === undefined) return await replay()
@@ -143,7 +150,7 @@ async function inContext(
     const cure = lacksValue(run, middleware)
       ? 'The run carries no value: let middleware.execution call next() when run.carried is undefined.'
       : 'Let middleware.execution accept this run, or give the check the environment that it needs.'
-    const problem = `${middlewareProblem}: ${messageOf(error).replace(/\.$/, '')}. ${fate} without running its undos. ${cure}`
+    const problem = `${middlewareProblem}: ${redaction.ofMessage(messageOf(error)).replace(/\.$/, '')}. ${fate} without running its undos. ${cure}`
     return { verdict: isFinal ? 'fails' : 'unsure', problem }
   }
 }

@@ -2,16 +2,18 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
-import { decode, encode } from '../base/codec/codec.ts'
+import { withCallbackSecretsAs } from '../base/safe-text.ts'
+import { decode } from '../base/codec/codec.ts'
 import { attempt, messageOf } from '../base/thrown.ts'
 import { readTextSync } from '../os/text-decoding.ts'
 import type { Entry } from '../platform/journal.ts'
-import { parseToken, tokenSecretBytes, tokenTextOf } from '../services/durable/replay/token-text.ts'
+import { tokenSecretBytes } from '../services/durable/replay/token-text.ts'
 import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
 
 const format = 'cardumen-journal'
 const version = 1
 const fileBytesMax = 256 * 1_048_576
+const blankSecret = Buffer.alloc(tokenSecretBytes).toString('base64url')
 const stepTypes: readonly unknown[] = ['step', 'sleep', 'receive', 'call', 'start']
 const kindsWithValue: readonly unknown[] = ['child', 'attempt', 'done', 'failed']
 const stepKinds: readonly unknown[] = [...kindsWithValue, 'began', 'threw', 'undo']
@@ -41,18 +43,18 @@ export async function writeJournalFile(path: string, { input, carried, journal, 
 function savedEntryOf(entry: Entry): Fields {
   const fields = { ...entry, member: undefined, settings: undefined, traceContext: undefined }
   if (!('value' in entry)) return fields
-  const token = 'token' in entry ? parseToken(decode(entry.value)) : undefined
-  const blank = token && tokenTextOf(token.runKey, token.expiresAtMs, new Uint8Array(tokenSecretBytes))
   const abort = 'abort' in entry ? entry.abort : undefined
   return {
     ...fields,
     abort: abort && base64Of(abort),
-    value: base64Of(blank === undefined ? entry.value : encode(blank)),
+    value: base64Of(entry.value),
   }
 }
 
+/** Each callback token gets a blank secret of the same length, so the bytes still decode, and its copies stay equal. */
 function base64Of(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('base64')
+  const blanked = withCallbackSecretsAs(blankSecret, Buffer.from(bytes).toString('latin1'))
+  return Buffer.from(blanked, 'latin1').toString('base64')
 }
 
 /** @throws CardumenError `state-damaged`, `state-newer`. */
@@ -63,7 +65,7 @@ export function readJournalFile(path: string): SavedRun {
     })
   const bytesOf = (text: unknown, what: string): Uint8Array => {
     const bytes = new Uint8Array(Buffer.from(String(text), 'base64'))
-    if (base64Of(bytes) === text && attempt(() => [decode(bytes)]) !== undefined) return bytes
+    if (Buffer.from(bytes).toString('base64') === text && attempt(() => [decode(bytes)]) !== undefined) return bytes
     throw damaged(`${what} cannot be decoded.`)
   }
   let content: Fields

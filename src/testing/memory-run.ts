@@ -6,6 +6,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { invalidOption } from '../base/cardumen-error.ts'
 import { areSameArguments, isSameCarriedValue } from '../base/codec/comparable-form.ts'
 import type { Signal } from '../base/signal.ts'
+import { captureConsole } from '../node/jobs/emit-and-log.ts'
 import { currentJob } from '../os/workers/current-job.ts'
 import type { Cancel } from '../platform/clock.ts'
 import { outcomeOfCancellation } from '../platform/execution-messages.ts'
@@ -30,6 +31,7 @@ import {
   workRunOf,
 } from '../services/durable/replay/step.ts'
 import { WarmRuns } from '../services/durable/replay/warm-runs.ts'
+import { secrecyOf } from '../services/durable/replay/work-secrecy.ts'
 import {
   afterExecution,
   arrivalOf,
@@ -330,7 +332,9 @@ export class MemoryRun {
     if (this.#warmLength !== undefined) code.close()
     this.#wasCutOff = false
     runsByJob.set(job, this)
+    captureConsole()
     const thread: ReplayThread = {
+      ...secrecyOf(this.#work?.[workKey] ?? {}),
       clock: this.#family.time.clock,
       activityClock: this.#family.time.activityClock,
       system: this.#family.system,

@@ -22,6 +22,7 @@ class Log {
   #counts: LineCounts = {}
   readonly writer = new OutputWriter({
     clock: { now: () => this.nowMs, wallMs: () => this.nowMs, after: () => () => undefined } as unknown as Clock,
+    secrecy: {},
     generation: 0,
     position: () => 'start',
     hasRunningSteps: () => false,
@@ -30,7 +31,7 @@ class Log {
 
   follow(rank: number): AttemptLog {
     return new AttemptLog(`a${rank}`, `[${rank}] `, (level, text, count) =>
-      this.writer.print(level, text, undefined, count),
+      this.writer.addLine(level, text, undefined, count),
     )
   }
 
@@ -69,7 +70,7 @@ it('each line of each rank is shown in its place or counted there, whatever is l
     const log = new Log()
     const ranks = [0, 1, 2].map((rank) => ({ rank, printed: 0, lines: new UnreportedLines(), copy: log.follow(rank) }))
     for (const { counts, event } of rounds) {
-      log.writer.print('info', 'remark', undefined, { weight: 0 })
+      log.writer.addLine('info', 'remark', undefined, { weight: 0 })
       if (event === 'second') log.nowMs += 1_000
       if (event === 'dead owner') log.pending = new PendingOutput()
       for (const each of ranks) {

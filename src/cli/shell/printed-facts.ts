@@ -9,10 +9,13 @@ import { type Column, tableOf } from './table.ts'
 import { note, print } from './terminal.ts'
 
 const valueCharactersMax = 200
+/** A key such as `refresh-token:ana` only looks like a secret, and its reader needs it for the next command. */
+const identifiers: ReadonlySet<string> = new Set(['key', 'parent', 'fork of', 'old key', 'tags', 'group'])
 
 /** Prints a line for each fact that has a text. */
 export function printFacts(facts: readonly (readonly [title: string, text: string | undefined])[]): void {
-  for (const [title, text] of facts) if (text) print(`${title.padEnd(10)}${oneLine(hiddenFields().inText(text))}`)
+  for (const [title, text] of facts)
+    if (text) print(`${title.padEnd(10)}${oneLine(identifiers.has(title) ? text : hiddenFields().inText(text))}`)
 }
 
 /** Prints the rows in the order of their paths, as a table or as a line of JSON each. */

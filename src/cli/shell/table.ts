@@ -7,7 +7,7 @@
  */
 import { stripVTControlCharacters } from 'node:util'
 import { hiddenFields } from '../../admin/hiding.ts'
-import { oneLine } from '../../base/safe-text.ts'
+import { oneLine, redacted } from '../../base/safe-text.ts'
 import { styled, terminalText, terminalWidth, widthOf } from './terminal.ts'
 
 export interface Column<Row> {
@@ -50,7 +50,7 @@ export function tableOf<Row>(
 
 /** A whole cell is a name, which the user may have to pass to the next command. */
 function textOf<Row>(column: Column<Row>, row: Row): string {
-  return column.isWhole === true ? column.cell(row) : hiddenFields().inText(column.cell(row))
+  return column.isWhole === true ? column.cell(row) : hiddenFields().inText(redacted(column.cell(row)))
 }
 
 /** Shrinks the widest columns until the table fits. Undefined if it cannot fit. */

@@ -6,6 +6,7 @@
  */
 import { StringDecoder } from 'node:string_decoder'
 import { invalidOption } from '../../base/cardumen-error.ts'
+import { withoutSecrets } from '../../base/redaction.ts'
 import { safeText } from '../../base/safe-text.ts'
 import { asError, headlineOf } from '../../base/thrown.ts'
 
@@ -58,14 +59,16 @@ export function ignoreLogErrors(): void {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
 }
 
-function recordOf(member: string, message: string, { level = 'info', ...fields }: LogFields): string {
-  const record = { time: new Date().toISOString(), level, member, message, pid: process.pid, ...fields }
+function recordOf(member: string, text: string, { level = 'info', ...fields }: LogFields): string {
+  const message = withoutSecrets(text)
+  const stack = typeof fields['stack'] === 'string' && { stack: withoutSecrets(fields['stack']) }
+  const record = { time: new Date().toISOString(), level, member, message, pid: process.pid, ...fields, ...stack }
   return `${safeText(JSON.stringify(record))}\n`
 }
 
 /** Further lines are indented, so that text from outside cannot pass for an entry of its own. */
 function indented(text: string): string {
-  return safeText(text).replaceAll('\n', '\n  ')
+  return safeText(withoutSecrets(text)).replaceAll('\n', '\n  ')
 }
 
 /** The lines that one write completes are one record, so that a stack trace stays together. */

@@ -1,16 +1,16 @@
 /**
  * `emit`, `reportProgress`, `step.log`, and the copying of what `console` prints into the log of the current run.
  *
- * Node publishes the arguments of `console` on diagnostics channels. So nothing is patched, and all output goes where it
- * went before.
+ * Node publishes the arguments of `console` on diagnostics channels, and prints what the subscribers leave of them. So all
+ * output goes where it went before, and a line with a secret is replaced on its way. Only `console.dir` has no channel.
  */
 import { subscribe } from 'node:diagnostics_channel'
-import { format } from 'node:util'
+import { format, inspect, type InspectOptions } from 'node:util'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { isTooLarge } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
-import type { LineCount, LogLevel, RunOutput } from '../../platform/run-output.ts'
+import type { LogLevel, RunOutput } from '../../platform/run-output.ts'
 import { runOf, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
 
 const levels: readonly LogLevel[] = ['debug', 'log', 'info', 'warn', 'error']
@@ -53,23 +53,42 @@ export function reportProgress(progress: unknown): void {
 export function log(...values: readonly unknown[]): void {
   const source = currentSource()
   if (source?.output.isReplaying === true && source.body === undefined) return
-  addToLog('log', values)
-  withoutCapture(() => console.log(...printable(values)))
+  const shown = addToLog('log', values)
+  withoutCapture(() => console.log(...(shown ?? printable(values))))
 }
 
 /** Call this before a thread executes a run. */
 export function captureConsole(): void {
   if (capture.isSubscribed) return
   capture.isSubscribed = true
-  for (const level of levels) subscribe(`console.${level}`, (values) => addToLog(level, values as unknown[]))
+  for (const level of levels)
+    subscribe(`console.${level}`, (message) => {
+      const values = message as unknown[]
+      const shown = addToLog(level, values)
+      if (shown !== undefined) values.splice(0, values.length, ...shown)
+    })
+  const dir = console.dir.bind(console)
+  console.dir = (value: unknown, options?: InspectOptions): void => {
+    if (capture.isPaused || currentSource() === undefined) return dir(value, options)
+    const shown = addToLog('log', [inspect(value, { customInspect: false, ...options })])
+    withoutCapture(() => (shown === undefined ? dir(value, options) : console.log(...shown)))
+  }
 }
 
-/** Adds a line to the current run's log without printing it. Values that cannot be formatted are skipped. */
-export function addToLog(level: LogLevel, values: readonly unknown[], count?: LineCount): void {
+/**
+ * Adds a line to the current run's log without printing it. Values that cannot be formatted are skipped.
+ * @returns what to print instead of the values, if something in them is hidden.
+ */
+function addToLog(level: LogLevel, values: readonly unknown[]): readonly [string] | undefined {
   const source = capture.isPaused ? undefined : currentSource()
-  if (source === undefined) return
-  const text = attempt(() => withoutCapture(() => format(...printable(values))))
-  if (text !== undefined) source.output.print(level, text, source.body, count)
+  if (source === undefined) return undefined
+  // An inspected value or the work's hook may print too.
+  return withoutCapture(() => {
+    const text = attempt(() => format(...printable(values)))
+    if (text === undefined) return undefined
+    const shown = source.output.print(level, text, source.body)
+    return shown === text ? undefined : [shown]
+  })
 }
 
 /** `format` abridges what it inspects, but these placeholders convert a whole value. */

@@ -125,8 +125,8 @@ function bound<Result>(
       // `run` would copy the context twice.
       scope.enterWith(new BodyScope(name, context, own))
       const wrapStep = runOf(own)?.wrapStep
-      if (wrapStep === undefined) return attempt(name, body, context)
-      return attempt(name, () => wrapStep(name, context, () => body(context)) as Result, context)
+      if (wrapStep === undefined) return attempt(own, name, body, context)
+      return attempt(own, name, () => wrapStep(name, context, () => body(context)) as Result, context)
     })
   ;(wrapper as WithSource)[bodySourceKey] = body
   return wrapper
@@ -174,11 +174,19 @@ function boundToItems<Item, Result>(
 }
 
 /** Each attempt has a span. A step that is replayed has none, because its body does not run. */
-function attempt<Result>(name: string, body: (context: StepContext) => Result, context: StepContext): Result {
+function attempt<Result>(
+  own: Step,
+  name: string,
+  body: (context: StepContext) => Result,
+  context: StepContext,
+): Result {
   const tracer = sharedByCopies[stepTracerKey]
   if (tracer === undefined) return body(context)
   const attributes = { 'cardumen.step.key': context.key, 'cardumen.step.attempt': context.attempt }
-  return within(tracer.start({ name: `step ${name}`, kind: 'internal', attributes, isHandler: true }), () =>
-    body(context),
+  const span = tracer.start({ name: `step ${name}`, kind: 'internal', attributes, isHandler: true })
+  return within(
+    span,
+    () => body(context),
+    (error) => runOf(own)?.redaction?.ofError(error) ?? error,
   )
 }

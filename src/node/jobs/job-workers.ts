@@ -22,6 +22,7 @@ import { assert } from '../../base/assert.ts'
 import { fromUtf8 } from '../../base/text.ts'
 import { parcel, unpackParcels } from '../../base/parcels.ts'
 import type { Parcel } from '../../base/parcels.ts'
+import { withoutSecrets } from '../../base/redaction.ts'
 import { newClaims, offer, withdraw } from '../../os/workers/slot-claims.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
 import { ProcessTree } from '../../os/process-tree.ts'
@@ -207,7 +208,7 @@ class WorkerThread implements JobWorker {
       this.#ping = 'answered'
       return
     }
-    if (label >= fromWorker.strayFault) return this.#onStrayFault(label, fromUtf8(content) ?? '')
+    if (label >= fromWorker.strayFault) return this.#onStrayFault(label, withoutSecrets(fromUtf8(content) ?? ''))
     if (label >= fromWorker.item)
       return this.#events.onOutput(id, outputs[label - fromWorker.item] as OutputKind, content)
     const status = statuses[label]
@@ -225,7 +226,9 @@ class WorkerThread implements JobWorker {
   #onEnd({ reason, detail }: WorkerEnd): void {
     // The thread may have had no job, in which case no caller would hear of it.
     if (reason === 'failed')
-      process.stderr.write(`cardumen: thread "${this.#name}" ended with an error:\n${safeText(detail)}\n`)
+      process.stderr.write(
+        `cardumen: thread "${this.#name}" ended with an error:\n${safeText(withoutSecrets(detail))}\n`,
+      )
     // A run continues on another thread, so its caller does not hear of this either.
     else if (reason === 'out-of-memory')
       process.stderr.write(`cardumen: thread "${this.#name}" ran out of memory and was ended: ${detail}.\n`)

@@ -1,6 +1,7 @@
 /** Where the warnings of a member and its lines about failed runs go: to the program's logger, or else to stderr. */
 import { invalidOption } from '../../base/cardumen-error.ts'
-import { safeText } from '../../base/safe-text.ts'
+import { withoutSecrets } from '../../base/redaction.ts'
+import { safeText, visibleLines } from '../../base/safe-text.ts'
 import { outsideRequests } from '../../os/async-scope.ts'
 
 /** A logger such as that of pino, winston or NestJS, or `console`. */
@@ -26,7 +27,14 @@ export function logOf(logger: Logger = standard): MemberLog {
     throw invalidOption('logger', 'not valid', 'an object with the methods warn and error, such as pino() or console')
   const write = async (level: keyof MemberLog, text: string, fields: Fields | undefined): Promise<void> => {
     try {
-      const safe = fields && Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, safeText(value)]))
+      const safe =
+        fields &&
+        Object.fromEntries(
+          Object.entries(fields).map(([name, value]) => [
+            name,
+            name === 'stack' ? safeLogText(value) : safeText(value),
+          ]),
+        )
       await ((safe && logger.child?.(safe)) ?? logger)[level](text)
     } catch {
       if (logger !== standard) standard[level](text)
@@ -34,7 +42,11 @@ export function logOf(logger: Logger = standard): MemberLog {
   }
   // In the context of a run, the line would be copied into that run's log.
   return {
-    warn: (text, fields) => void outsideRequests(() => write('warn', safeText(text), fields)),
-    error: (text, fields) => void outsideRequests(() => write('error', safeText(text), fields)),
+    warn: (text, fields) => void outsideRequests(() => write('warn', safeLogText(text), fields)),
+    error: (text, fields) => void outsideRequests(() => write('error', safeLogText(text), fields)),
   }
+}
+
+function safeLogText(text: string): string {
+  return visibleLines(withoutSecrets(text))
 }

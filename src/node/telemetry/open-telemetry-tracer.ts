@@ -6,6 +6,7 @@
  */
 import * as api from '@opentelemetry/api'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import { withoutSecrets } from '../../base/redaction.ts'
 import { safeLine, safeText } from '../../base/safe-text.ts'
 import { asError, fieldOf, isInstance, messageOf, textOf } from '../../base/thrown.ts'
 import {
@@ -107,8 +108,8 @@ class OpenTelemetrySpan implements Span {
     const { code, executed } = isOurs ? thrown : { code: 'handler-failed', executed: 'yes' }
     const error = asError(thrown)
     const name = safeLine(textOf(fieldOf(error, 'name')))
-    const stack = safeText(textOf(fieldOf(error, 'stack') ?? ''))
-    const message = safeText(messageOf(error))
+    const stack = safeText(withoutSecrets(textOf(fieldOf(error, 'stack') ?? '')))
+    const message = safeText(withoutSecrets(messageOf(error)))
     this.set('error.type', code)
     this.set('cardumen.executed', executed)
     if (this.#sort.isRpc) this.set('rpc.status_code', code)

@@ -91,7 +91,7 @@ export class RunLog {
   }
 
   print(level: LogLevel, line: string, count?: LineCount): void {
-    runOf(this.#step)?.output.print(level, line, this.#body, count)
+    runOf(this.#step)?.output.addLine(level, line, this.#body, count)
   }
 
   /** Logs a line about the program, which does not count as its output. */

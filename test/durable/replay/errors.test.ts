@@ -182,7 +182,7 @@ describe('a caught error', () => {
       body: 'x'.repeat(3_000_000),
       rows: Array.from({ length: 300_000 }, (_, id) => ({ id })),
       status: 503,
-      data: { errors: [{ password: 'too short', retry: noop }], at: new Date(5) },
+      data: { errors: [{ title: 'too short', retry: noop }], at: new Date(5) },
       proxy,
       get broken(): never {
         throw new Error('unreadable')
@@ -192,7 +192,7 @@ describe('a caught error', () => {
     Object.assign(response, { thrown, self: response })
     const error = caught(thrown)
     assert.deepEqual([error.message, error.response.status], ['failed', 503])
-    assert.deepEqual(error.response.data, { errors: [{ password: 'too short' }], at: new Date(5) })
+    assert.deepEqual(error.response.data, { errors: [{ title: 'too short' }], at: new Date(5) })
     assert.ok(error.response.body.startsWith('xxx') && stored(thrown).length < 1_100_000)
   })
 
@@ -210,14 +210,17 @@ describe('a caught error', () => {
     const thrown = errorWith({
       config,
       request,
-      response: { status: 429, headers: message.headers, data: { nextToken: 'abc' }, config, request },
+      response: { status: 429, headers: message.headers, data: { next: 'abc', idToken: 'SECRET' }, config, request },
       fetched: new Response('', { status: 404, headers: { 'Retry-After': '9', 'Set-Cookie': 'SECRET' } }),
       incoming: message,
     })
     Object.defineProperty(thrown, 'incoming', { enumerable: false })
     assert.ok(!Buffer.from(stored(thrown)).includes('SECRET'))
     const error = caught(thrown)
-    assert.deepEqual([error.response.headers['retry-after'], error.response.data], ['7', { nextToken: 'abc' }])
+    assert.deepEqual(
+      [error.response.headers['retry-after'], error.response.data],
+      ['7', { next: 'abc', idToken: '[hidden]' }],
+    )
     assert.deepEqual([error.config.method, error.config.headers.Accept], ['get', 'text/plain'])
     assert.match(error.config.url, /\/pay\?page=2/)
     assert.deepEqual([error.fetched.status, error.fetched.headers.get('Retry-After')], [404, '9'])
@@ -225,8 +228,9 @@ describe('a caught error', () => {
     assert.ok(!Object.keys(error).includes('incoming'))
   })
 
-  it('keeps fields of plain data as they are', () => {
-    const fields = { token: 'next', options: { key: 'id', data: [1] } }
+  it('keeps fields of plain data as they are, unless their names are those of secrets', () => {
+    const fields = { cursor: 'next', hasToken: false, options: { key: 'id', data: [1] } }
     assert.deepEqual(Object.entries(caught(errorWith(fields))), Object.entries(fields))
+    assert.equal(caught(errorWith({ token: 'next' })).token, '[hidden]')
   })
 })

@@ -8,6 +8,7 @@ import { outputOf as outputOfSchema } from '../../../base/accepted-values.ts'
 import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../../base/error-codes.ts'
+import { withoutSecrets } from '../../../base/redaction.ts'
 import type { Refusal } from '../../../base/schema-check.ts'
 import { forwardAbort, type Signal, signalSource } from '../../../base/signal.ts'
 import { anyOutage, engineOutage } from '../../../base/temporary-errors.ts'
@@ -99,7 +100,7 @@ export class Consumer {
             output = outputOf(topic, number, value)
             if (output instanceof Promise) output = await output
           } catch (error) {
-            this.#refused.set(number, messageOf(error))
+            this.#refused.set(number, withoutSecrets(messageOf(error)))
           }
           if (!this.#refused.has(number)) {
             yield output as Output

@@ -6,6 +6,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
 import { revision } from '../../../base/identifiers.ts'
 import { checkCount, checkOptionNames } from '../../../base/option-checks.ts'
+import { withoutSecrets } from '../../../base/redaction.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
 import { sortableNumber } from '../../../base/sortable-number.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -311,7 +312,7 @@ export class TupleSpaces {
     }
     const release = (): Promise<void> => (released ??= giveBack(attempt - 1))
     const fail = (error: unknown = 'Its worker did not call done.'): Promise<void> =>
-      (released ??= giveBack(attempt, messageOf(error).slice(0, reasonCharactersMax).toWellFormed()))
+      (released ??= giveBack(attempt, withoutSecrets(messageOf(error)).slice(0, reasonCharactersMax).toWellFormed()))
     // Disposal cannot see whether its block has thrown. Without `attempts` it resets the count, so that occasional
     // deaths of workers never use up the attempts of a tuple that is taken again and again.
     const dispose = (): Promise<void> => {

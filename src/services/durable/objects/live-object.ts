@@ -11,6 +11,7 @@ import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Address } from '../../../base/identifiers.ts'
+import { withoutSecrets } from '../../../base/redaction.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -466,7 +467,7 @@ export class LiveObject {
       span?.fail(error)
       if (this.#isClosed) return
       const atMs = Math.ceil(member.clock.wallMs() + backoffMs(failures, alarmRetryMsMin, alarmRetryMsMax))
-      const problem = messageOf(error).slice(0, problemCharactersMax)
+      const problem = withoutSecrets(messageOf(error)).slice(0, problemCharactersMax)
       this.#record.apply({ state, alarms: { ...alarms, [operation]: { atMs, failures: failures + 1, problem } } })
       this.#watchAlarms()
     }

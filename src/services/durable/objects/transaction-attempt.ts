@@ -12,7 +12,6 @@ import { encode } from '../../../base/codec/codec.ts'
 import { unlessPrinted } from '../../../base/logged.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { anyOutage, isTemporary } from '../../../base/temporary-errors.ts'
-import { attempt } from '../../../base/thrown.ts'
 import { optionsUnder } from '../../../kernel/calls/call-spans.ts'
 import type { Member } from '../../../kernel/member.ts'
 import { type Client, clientOf, type ObjectService, type Operations } from '../../../kernel/service.ts'
@@ -23,7 +22,7 @@ import type { Resource } from '../../naming/resources/interface.ts'
 import { type ObjectOwners, type OwnerOperations, refOf } from './interface.ts'
 import { checkHasState, type ObjectOperation, operationsOf, resultOf } from './operation-checks.ts'
 import type { TransactionClient } from './object-types.ts'
-import { type MadeCall, madeCallOf } from './transaction-calls.ts'
+import { type MadeCall, madeCallOf, recordedError } from './transaction-calls.ts'
 import type { AttemptQueue } from './waiting-calls.ts'
 
 /** Each object takes two of the engine's conditions. This many also fit etcd's default limit. */
@@ -106,8 +105,7 @@ export class TransactionAttempt {
         try {
           return await this.#inOrder(() => this.#call(service, target, operation, input, made))
         } catch (error) {
-          if (made !== undefined) made.error = attempt(() => encode(error))
-          throw error
+          throw made === undefined ? error : recordedError(made, error)
         }
       }
       const call = (argument: unknown, options?: unknown): Promise<unknown> => {

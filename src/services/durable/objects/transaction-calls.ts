@@ -2,11 +2,13 @@
  * Tells the repetition of a transaction from another one under its key. A function cannot be compared, but its calls can.
  * So the first transaction stores its calls with their outcomes, and the function of a later one runs against that record.
  */
+import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../../base/codec/codec.ts'
 import { comparableForm } from '../../../base/codec/comparable-form.ts'
 import { crc32 } from '../../../base/crc32.ts'
 import { unlessPrinted } from '../../../base/logged.ts'
+import { withoutHook } from '../../../base/redaction.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { clientOf, type ObjectService, type Operations } from '../../../kernel/service.ts'
@@ -37,6 +39,16 @@ export function madeCallOf(target: ResourceTarget, { refusal }: ObjectOperation,
     operation: refusal.subject,
     checksum: crc32(comparableForm(input)),
   }
+}
+
+/** Records the error of a call, and returns what the call throws. If the record lacks a secret, so does that, as in a repetition. */
+export function recordedError(made: MadeCall, error: unknown): unknown {
+  const whole = attempt(() => encode(error))
+  if (whole === undefined) return error
+  const copy = decodeCopy(whole)
+  const unhidden = encode(copy)
+  made.error = encode(withoutHook.inCopy(copy))
+  return equalBytes(made.error, unhidden) ? error : decodeCopy(made.error)
 }
 
 export function encodeCalls(calls: readonly MadeCall[]): Uint8Array {

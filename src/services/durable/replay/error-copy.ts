@@ -5,13 +5,14 @@
  * their data with sockets, functions and cycles. This copy leaves out only those parts. It goes breadth first and takes
  * large values last, so that a long body does not crowd out the status beside it.
  *
- * Such errors also hold the request, with its credentials. Credentials are redacted in all fields that the codec would
- * not have carried whole. Plain data that a program has attached is left unchanged.
+ * Such errors also hold the request, with its credentials. So a field that the codec would not have carried whole loses more
+ * than `base/redaction.ts` hides afterwards. The copy shares no object with the original, since that step changes it in place.
  */
-import { encode, isTooLarge } from '../../../base/codec/codec.ts'
+import { decodeCopy, encode, isTooLarge } from '../../../base/codec/codec.ts'
 import { isRefusedName } from '../../../base/codec/sendable.ts'
 import { errorClasses, isCarried } from '../../../base/codec/tagged.ts'
 import { attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf } from '../../../base/thrown.ts'
+import { hiddenMark } from '../../../base/hidden-fields.ts'
 
 /** These limits are a little below the codec's, which leaves room for a parent to wrap its child's error. */
 const sizeMax = 1_000_000
@@ -26,7 +27,6 @@ const brandLengthMax = 128
 const smallSizeMax = 1_024
 const mediumSizeMax = 65_536
 
-const redacted = '[redacted]'
 const requestName = /^(config|options|opts|req|request|request_?(options|config)|client|connection|agent)$/i
 const bodyName = /^(data|body|json|form|payload)$/
 const secretName =
@@ -106,10 +106,15 @@ class Copier {
     if (classes.length === 0) return this.#fields(part, {}, fieldNamesOf(value))
     const isHeaders = /headers$/i.test(part.key) && typeof fieldOf(value, 'get') === 'function'
     if (isHeaders && part.zone !== 'whole') return this.#headers(part, value)
-    if (this.#mayTake(value)) return this.#fits(encode(value).length) ? value : undefined
+    if (this.#mayTake(value)) return this.#whole(value)
     if (ArrayBuffer.isView(value)) return undefined
     if (value instanceof Set || value instanceof Map) return this.#collection(value)
     return this.#instance(part, value, classes)
+  }
+
+  #whole(value: unknown): unknown {
+    const bytes = encode(value)
+    return this.#fits(bytes.length) ? decodeCopy(bytes) : undefined
   }
 
   /** Keeps the first entries that can be carried. */
@@ -117,9 +122,9 @@ class Copier {
     const entries: unknown[] = []
     for (const entry of whole) {
       // An entry that is left out costs room too, since it takes time.
-      const isKept = this.#mayTake(entry)
-      if (!this.#fits(isKept ? encode(entry).length : smallSizeMax)) break
-      if (isKept) entries.push(entry)
+      const bytes = this.#mayTake(entry) ? encode(entry) : undefined
+      if (!this.#fits(bytes?.length ?? smallSizeMax)) break
+      if (bytes !== undefined) entries.push(decodeCopy(bytes))
     }
     return whole instanceof Set ? new Set(entries) : new Map(entries as [unknown, unknown][])
   }
@@ -206,7 +211,7 @@ class Copier {
   #add(parent: Part, into: object, key: string, found: unknown): void {
     if (isRefusedName(key) || typeof found === 'function' || typeof found === 'symbol') return
     if (found === undefined && !Array.isArray(into)) return
-    const value = found !== undefined && found !== null && isSecret(parent, key) ? redacted : found
+    const value = found !== undefined && found !== null && isSecret(parent, key) ? hiddenMark : found
     const size = attempt(() => sizeOf(value)) ?? 0
     const isLarge = size > smallSizeMax
     const keySize = Array.isArray(into) ? 0 : key.length
@@ -251,7 +256,7 @@ function withoutCredentials(url: string): string {
   return url
     .replace(/^([\w+.-]{1,32}:\/\/)[^/?#]*@/, '$1')
     .replaceAll(/([?&])([^?&=#]{1,64})=[^&#]*/g, (pair, mark: string, name: string) =>
-      secretName.test(name) || secretRequestName.test(name) ? `${mark}${name}=${redacted}` : pair,
+      secretName.test(name) || secretRequestName.test(name) ? `${mark}${name}=${hiddenMark}` : pair,
     )
 }
 

@@ -115,7 +115,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   const objection = afterUndos.objection ?? next.objection
   const needsForce = rulingOn('retry', objection) === 'refuse'
   const isRetried = isOnlyReplayed && cause !== undefined && !needsForce && isCoveredByRetry(journal, cause)
-  const thrown = { error, step, record: errors.recordOf(error) }
+  const thrown = { error, step, ...errors.describe(error) }
   const failure = failureOf(key, thrown, objection, call.areCleanupsDeclared, thread.dateMs?.() ?? atMs)
   if (isFailureFinal) failure.mayRepeat = false
   const hasAttemptLeft = attempt < attempts || failure.isPostponed === true
@@ -193,7 +193,7 @@ export function afterMismatch(situation: Situation, message: string): ReplayEnd 
   if (situation.cancelReason !== undefined) return cancelledEndOf(situation, `The run could not clean up. ${message}`)
   const { call, history, writer } = situation
   // Schemas that have accepted these arguments before have changed, although the version does not show that.
-  const { refusal } = call
+  const refusal = call.refusal && situation.errors.redaction.ofError(call.refusal)
   if (refusal !== undefined)
     return { kind: 'stopped', entries: writer.takeUnsent(), message: stricterSchemaText(history.key, refusal) }
   if (history.code === 'same') return failedEndOf(situation, divergenceOf(message))
@@ -286,9 +286,9 @@ function verdictOfCancellation(situation: Situation): RetryVerdict {
 }
 
 /** The run fails although its function has not thrown. */
-export function failedEndOf({ call, writer }: Situation, error: CardumenError): ReplayEnd {
+export function failedEndOf({ call, writer, errors }: Situation, error: CardumenError): ReplayEnd {
   call.noteNotUndone()
-  return { kind: 'failed', entries: writer.takeUnsent(), value: encode(error) }
+  return { kind: 'failed', entries: writer.takeUnsent(), value: encode(errors.redaction.ofError(error)) }
 }
 
 function noteContinuation({ writer, thread }: Situation, continuation: Continuation): void {

@@ -18,6 +18,7 @@ import { Readings } from './function-readings.ts'
 import { Replayer, type ReplayThread } from './replayer.ts'
 import { inSharedTurn } from './shared-turn.ts'
 import { type Step, type StepContext, stepOutputKey, type StepWrapper } from './step.ts'
+import type { Secrecy } from './work-secrecy.ts'
 
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
@@ -68,6 +69,7 @@ class FirstCall implements ThreadExecution {
     if (this.#replayer !== undefined || this.#called === undefined) return this.#needReplayer().output
     return (this.#output ??= new OutputWriter({
       clock: this.#thread.clock,
+      secrecy: this.#thread,
       generation: this.#history.generation,
       position: () => 'start',
       hasRunningSteps: () => false,
@@ -83,6 +85,10 @@ class FirstCall implements ThreadExecution {
 
   get wrapStep(): StepWrapper | undefined {
     return this.#thread.wrapStep
+  }
+
+  get redaction(): Secrecy['redaction'] {
+    return this.#thread.redaction
   }
 
   /** They stay in memory, unless the function takes a step. */

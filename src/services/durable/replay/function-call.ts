@@ -47,11 +47,12 @@ import { type ChildRequest, type Call, labelOf, listOf, stepOver, type StepReque
 import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
 import { tokenSecretBytes, tokenTextOf } from './token-text.ts'
 import { type Undoable, undoDepth, undoNameOf, Undos } from './offered-undos.ts'
+import type { Secrecy } from './work-secrecy.ts'
 
 export type DurableFunction = (...args: readonly unknown[]) => unknown
 export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
 
-export interface CallThread extends KnownClasses, AwaitClocks {
+export interface CallThread extends KnownClasses, AwaitClocks, Secrecy {
   /** For the secrets of tokens. Default: the host's Web Crypto. */
   readonly crypto?: Pick<Crypto, 'randomBytes'>
   send(message: FromReplayer, isUrgent: boolean): void
@@ -392,7 +393,7 @@ export class FunctionCall {
       },
       cleanUp: (work, isRepeatable = site.isRepeatable) =>
         withStep(this.#stepIn({ branch, cleanupDepth: depth, isRepeatable }), work),
-      log: (...values) => caller.run.output.print('log', values.map(textOf).join(' '), undefined),
+      log: (...values) => void caller.run.output.print('log', values.map(textOf).join(' '), undefined),
       onRefused: () => this.#expectRejections(),
       askedCount: () => this.askedCount,
       dropUndos: () => this.#askPointOfNoReturn(site),

@@ -710,7 +710,7 @@ export class LiveSteps {
   #refuse(step: PendingStep, request: ReceiveRequest, { id: arrival, senderKey }: Message, error: unknown): void {
     const { writer, clock } = this.#context
     const atMs = clock.wallMs()
-    const reason = reasonOf(error).slice(0, reasonCharactersMax)
+    const reason = this.#context.errors.redaction.ofMessage(reasonOf(error)).slice(0, reasonCharactersMax)
     const refuses = { arrival, reason, ...(request.token && { token: request.token.id }) }
     this.#beginReceive(step, request, atMs)
     writer.append({ kind: 'began', ...step.identity, ...step.location, atMs, refuses })

@@ -9,6 +9,7 @@ import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { encode, encodeWithin } from '../../../base/codec/codec.ts'
 import { withColours, withoutSequences } from '../../../base/colours.ts'
 import { weightOf } from '../../../base/counted-lines.ts'
+import { withoutHook } from '../../../base/redaction.ts'
 import { redacted } from '../../../base/safe-text.ts'
 import { attempt as tried, messageOf } from '../../../base/thrown.ts'
 import type { Cancel, Clock } from '../../../platform/clock.ts'
@@ -26,6 +27,7 @@ import {
   startTagOf,
   stepTagOf,
 } from '../../../platform/run-output.ts'
+import type { Secrecy } from './work-secrecy.ts'
 
 /** Busy code does not yield to the event loop, so an item is sent at once, but at most once in this interval. */
 const urgentEveryMs = 50
@@ -47,6 +49,7 @@ export interface Origin {
 
 export interface OutputContext {
   readonly clock: Clock
+  readonly secrecy: Secrecy
   readonly generation: number | undefined
   /** Undefined in a replay. */
   position(): Position | undefined
@@ -102,7 +105,14 @@ export class OutputWriter implements RunOutput {
     this.#send(item)
   }
 
-  print(level: LogLevel, whole: string, attempt: object | undefined, count: LineCount = {}): void {
+  print(level: LogLevel, text: string, attempt: object | undefined): string {
+    const { redaction = withoutHook, logs = true } = this.#context.secrecy
+    const shown = redaction.ofLine(text)
+    if (logs) this.addLine(level, shown, attempt)
+    return shown
+  }
+
+  addLine(level: LogLevel, whole: string, attempt: object | undefined, count: LineCount = {}): void {
     if (attempt === undefined && this.isReplaying) return
     const second = this.#second
     const nowMs = this.#context.clock.now()

@@ -16,6 +16,7 @@
  * waiting run stays on its thread.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { Redaction } from '../../../base/redaction.ts'
 import type { Cancel } from '../../../platform/clock.ts'
 import {
   cancellationOf,
@@ -174,7 +175,10 @@ export class Replayer {
   /** Calls the function under a replayer that executes and reports nothing. */
   static rehearsing(
     history: RunHistory,
-    thread: Pick<ReplayThread, 'clock' | 'activityClock' | 'system' | 'exportNameOf' | 'exportNamed' | 'rehearse'>,
+    thread: Pick<
+      ReplayThread,
+      'clock' | 'activityClock' | 'system' | 'exportNameOf' | 'exportNamed' | 'rehearse' | 'redaction'
+    >,
     standIns: StandIns,
     target: DurableFunction,
   ): Replayer {
@@ -184,6 +188,7 @@ export class Replayer {
       system: thread.system,
       exportNameOf: (value) => thread.exportNameOf(value),
       exportNamed: (name) => thread.exportNamed(name),
+      redaction: thread.redaction,
       standIns,
       send: () => undefined,
       abortJob: () => undefined,
@@ -256,6 +261,10 @@ export class Replayer {
     return this.#thread.wrapStep
   }
 
+  get redaction(): Redaction {
+    return this.#errors.redaction
+  }
+
   /** What outlives an ended function, such as a timer, is never replayed. */
   onWrite(name: string): void {
     if (!this.#turns.isStopped || this.#call.returned === undefined) this.#call.onWrite(name)
@@ -285,6 +294,7 @@ export class Replayer {
   #outputContext(): OutputContext {
     return {
       clock: this.#thread.clock,
+      secrecy: this.#thread,
       generation: this.#history.generation,
       position: () => this.#position,
       originOf: (attempt) => this.#live.originOf(attempt),
@@ -1239,7 +1249,7 @@ export class Replayer {
   }
 
   #diverge(mismatch: Mismatch): void {
-    const message = mismatchText(this.#history.key, this.#history.code, mismatch, this.#call)
+    const message = mismatchText(this.#history.key, this.#history.code, mismatch, this.#call, this.#errors)
     const hasThrown = mismatch.doubt === undefined && 'error' in (this.#call.returned ?? {})
     if (this.#thread.standIns === undefined) this.#end(afterMismatch(this.#situation, message))
     else this.#thread.standIns.onEnd({ kind: hasThrown ? 'threw early' : 'stopped', entries: [], message })

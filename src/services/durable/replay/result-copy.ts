@@ -1,5 +1,6 @@
 /** Turns a result that the codec refuses into plain data, and that data back into a result. */
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import { withoutSecrets } from '../../../base/redaction.ts'
 import { isBareInstance } from '../../../base/codec/bare-instances.ts'
 import { isTooLarge } from '../../../base/codec/codec.ts'
 import { fieldNamesOfArray } from '../../../base/codec/extra-fields.ts'
@@ -88,7 +89,7 @@ export class ResultCopy {
       if (this.#valueCount - countBefore >= sharedValuesMin) this.#copies.set(value, copy)
       return copy
     } catch (error) {
-      return this.#lose(path, `it could not be read (${messageOf(error)})`)
+      return this.#lose(path, `it could not be read (${withoutSecrets(messageOf(error))})`)
     } finally {
       this.#ancestors.delete(value)
     }

@@ -1,8 +1,7 @@
 /** Describes the end of an execution whose function has returned, has thrown, or does not fit its journal. */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
-import { explanationOf } from '../../../base/error-details.ts'
 import { encode } from '../../../base/codec/codec.ts'
-import { messageOf, withoutStack } from '../../../base/thrown.ts'
+import { withoutStack } from '../../../base/thrown.ts'
 import type { CancelReason, CodeRelation, Outcome, RetryVerdict, StepIdentity } from '../../../platform/journal.ts'
 import { cureText, type Objection, rulingOn, verdictOf } from '../journal/objection-rules.ts'
 import type { FunctionCall } from './function-call.ts'
@@ -66,13 +65,19 @@ export function cleanupFailureOf(
   if (returned === undefined || !('error' in returned) || askedCount === 0) return undefined
   const { error } = returned
   const step = errors.stepThatCaused(error)
-  if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${messageOf(error)}`
-  return isCardumenError(error, reason) ? undefined : `Its function then threw: ${messageOf(error)}`
+  if (step !== undefined) return `Its function then failed at ${labelOf(step)}: ${errors.describe(error).explanation}`
+  return isCardumenError(error, reason) ? undefined : `Its function then threw: ${errors.describe(error).explanation}`
 }
 
-export function mismatchText(key: string, code: CodeRelation, { step, doubt }: Mismatch, call: FunctionCall): string {
+export function mismatchText(
+  key: string,
+  code: CodeRelation,
+  { step, doubt }: Mismatch,
+  call: FunctionCall,
+  errors: StepErrors,
+): string {
   const fact =
-    doubt === undefined ? `its function ${latestActOf(call)}` : `another step could get that record: ${doubt}`
+    doubt === undefined ? `its function ${latestActOf(call, errors)}` : `another step could get that record: ${doubt}`
   const advice =
     doubt === undefined
       ? ' Its code has changed, or does not ask for the same steps each time.'
@@ -80,11 +85,11 @@ export function mismatchText(key: string, code: CodeRelation, { step, doubt }: M
   return `The run "${key}" has recorded ${labelOf(step)}, but ${fact}.${code === 'same' ? '' : advice}`
 }
 
-function latestActOf({ returned, pending }: FunctionCall): string {
+function latestActOf({ returned, pending }: FunctionCall, errors: StepErrors): string {
   const latest = [...pending.values()].at(-1)
   if (returned === undefined)
     return latest === undefined ? 'was ended without asking for it' : `now asks for ${labelOf(latest.identity)} instead`
-  return `${'error' in returned ? `threw "${messageOf(returned.error)}"` : 'returned'} without asking for it`
+  return `${'error' in returned ? `threw "${errors.describe(returned.error).explanation}"` : 'returned'} without asking for it`
 }
 
 export function stricterSchemaText(key: string, refusal: Error): string {
@@ -103,15 +108,16 @@ export function unstoredJobEndOf({ code, message }: CardumenError): Outcome {
   return { kind: 'failed', entries: [], value, mayBeUndone: true }
 }
 
-/** The fields of a failed end. @param record - the stored form of `error`. */
+/** The fields of a failed end. @param thrown - the error, with what `StepErrors.describe` returns for it. */
 export function failureOf(
   key: string,
-  { error, record, step }: { readonly error: unknown; readonly record: Error; readonly step: StepIdentity | undefined },
+  thrown: ReturnType<StepErrors['describe']> & { readonly error: unknown; readonly step: StepIdentity | undefined },
   objection: Objection | undefined,
   areCleanupsDeclared: boolean,
   nowMs: number,
 ): { value: Uint8Array; mayRepeat?: boolean; pauseMs?: number; isPostponed?: true } & RetryVerdict {
-  const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${explanationOf(error)}`
+  const { error, record, explanation, step } = thrown
+  const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${explanation}`
   const cure = areCleanupsDeclared
     ? 'To keep its attempts, give them to its steps, or replace step.cleanup by the option undo of a step.'
     : "If those steps undo nothing, give its work the option cleanups: 'declared'."

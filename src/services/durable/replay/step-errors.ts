@@ -1,7 +1,8 @@
 /**
  * Records what a step or a run throws, and revives it for the function that catches it.
  *
- * The function gets the revived value also when its step has just run, so a replay takes the same branch. The record is
+ * The function gets the revived value also when its step has just run, so a replay takes the same branch.
+ * Secrets are hidden when the record is made, and never when it is revived. The record is
  * an ordinary encoded Error, which every reader can decode. Its note says what the codec does not: which parts were
  * instances of which classes, and the value itself if it was not an Error. A record without a note is revived as the
  * codec decodes it, so a journal of an earlier version keeps its branches.
@@ -9,10 +10,13 @@
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { errorNotes } from '../../../base/codec/tagged.ts'
 import { asError, attempt, fieldOf, isError } from '../../../base/thrown.ts'
+import { explanationOf } from '../../../base/error-details.ts'
+import { type Redaction, withoutHook } from '../../../base/redaction.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
-import { type Brand, copyOfThrown, defineField, type Path } from './error-copy.ts'
+import { type Brand, copyOfThrown, defineField, type Original, type Path } from './error-copy.ts'
 import { type ClassRecord, ErrorLineages, type KnownClasses } from './error-lineage.ts'
 import { retryErrorClasses, retryErrorNameOf } from './retry-errors.ts'
+import type { Secrecy } from './work-secrecy.ts'
 
 const causesMax = 8
 /** `fetch` throws DOMException, which the codec does not know. This name cannot clash with an export. */
@@ -41,12 +45,14 @@ interface Mark {
 }
 
 export class StepErrors {
+  readonly redaction: Redaction
   readonly #known: KnownClasses
   #lineages: ErrorLineages | undefined
   #stepOfObject: WeakMap<object, StepIdentity> | undefined
   #stepOfPrimitive: Map<unknown, StepIdentity> | undefined
 
-  constructor(known: KnownClasses) {
+  constructor(known: KnownClasses & Secrecy) {
+    this.redaction = known.redaction ?? withoutHook
     this.#known = known
   }
 
@@ -57,7 +63,21 @@ export class StepErrors {
 
   /** Returns an Error to encode, alone or as the cause of another. */
   recordOf(thrown: unknown): Error {
-    const { copy, originals } = copyOfThrown(thrown)
+    return this.describe(thrown).record
+  }
+
+  /** The record, and the words for a message that quotes the thrown value. Neither has its secrets. */
+  describe(thrown: unknown): { readonly record: Error; readonly explanation: string } {
+    const { copy: whole, originals } = copyOfThrown(thrown)
+    const unhidden = explanationOf(whole)
+    const copy = this.redaction.inCopy(whole)
+    const hidden = explanationOf(copy)
+    // The original may have better words, such as those of its `toString`. But only the copy is hidden field by field.
+    const explanation = hidden === unhidden ? this.redaction.ofMessage(explanationOf(thrown)) : hidden
+    return { record: this.#recordOfCopy(copy, originals, explanation), explanation }
+  }
+
+  #recordOfCopy(copy: unknown, originals: readonly Original[], explanation: string): Error {
     const names = new Map<unknown, string | undefined>([[domException, domExceptionName]])
     for (const each of new Set(originals.flatMap(({ classes }) => classes)))
       if (!names.has(each)) names.set(each, retryErrorNameOf(each) ?? this.#known.exportNameOf(each))
@@ -71,7 +91,7 @@ export class StepErrors {
         ({ classes, hidden, isHeaders, brands, lineage }) =>
           classes.length + hidden.length + brands.length > 0 || isHeaders || lineage !== undefined,
       )
-    const record = isError(copy) ? copy : new Error(asError(thrown).message)
+    const record = isError(copy) ? copy : new Error(asError(explanation).message)
     if (record === copy && marks.length === 0) return record
     const note: Note = record === copy ? { marks } : { marks, thrown: [copy] }
     errorNotes.set(record, encode(note))

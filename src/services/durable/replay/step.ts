@@ -2,6 +2,7 @@
  * The type of `step`, and the variable in which the imported `step` finds the run that calls it.
  */
 import { assert } from '../../../base/assert.ts'
+import type { Redaction } from '../../../base/redaction.ts'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { IfUnstorableResult, NotInferred, OrUntyped } from '../../../base/codec/storable.ts'
 import { decodeCopy } from '../../../base/codec/codec.ts'
@@ -369,6 +370,8 @@ interface SharedRun extends HasOutput {
   readonly wrapStep?: StepWrapper | undefined
   readonly readings?: Readings | undefined
   claimsRejection?(reason: unknown): boolean
+  /** Hides the secrets in the run's errors. */
+  readonly redaction?: Redaction | undefined
   onWrite?(name: string): void
   onHold?(hold: PlainHold): void
 }

@@ -1,6 +1,7 @@
 /**
  * The text of a token: the key of its run, when it expires, and a secret. So it leads to its run without an index.
- * Everything but the run's own journal knows a token only by its id, a hash of all three.
+ * Everything but the run's own journal knows a token only by its id, a hash of all three. `base/safe-text.ts` knows this form,
+ * and hides the secret wherever a program has put the token.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { fromBase64Url, toBase64Url } from '../../../base/base64url.ts'

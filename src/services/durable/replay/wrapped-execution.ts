@@ -8,7 +8,7 @@
  * replayed once more for its undos. That is not stored: after a crash, the replay fails alike, and the middleware answers again.
  */
 import { decodeCopy } from '../../../base/codec/codec.ts'
-import { isError, messageOf } from '../../../base/thrown.ts'
+import { isError } from '../../../base/thrown.ts'
 import { afterAnyDelay, type Cancel } from '../../../platform/clock.ts'
 import { outcomeOfCancellation, outcomeOfTimeout, type ToReplayer } from '../../../platform/execution-messages.ts'
 import type { CancelReason, Outcome, ReplayEnd, RunHistory } from '../../../platform/journal.ts'
@@ -209,14 +209,14 @@ class WrappedExecution implements Executing {
   #fail(error: unknown): void {
     const { key } = this.#history
     if (this.#cancelReason !== undefined) {
-      const remark = `The run could not clean up. Its middleware threw: ${messageOf(error)}`
+      const remark = `The run could not clean up. Its middleware threw: ${new StepErrors(this.#thread).describe(error).explanation}`
       return this.#endWithoutCode(outcomeOfCancellation(key, this.#cancelReason, remark))
     }
     this.#endWithoutCode({ kind: 'failed', entries: [], ...this.#failureOf(error) })
   }
 
   #failureOf(error: unknown): ReturnType<typeof failureOf> {
-    const thrown = { error, record: new StepErrors(this.#thread).recordOf(error), step: this.#thrown?.step }
+    const thrown = { error, ...new StepErrors(this.#thread).describe(error), step: this.#thrown?.step }
     return failureOf(this.#history.key, thrown, undefined, true, this.#nowMs)
   }
 

@@ -7,6 +7,7 @@
 import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
+import { withoutSecrets } from '../../../base/redaction.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { anyOutage, unreadableCodes } from '../../../base/temporary-errors.ts'
 import { DueIndex, parseTimedKey } from '../../../store/due-index.ts'
@@ -186,7 +187,7 @@ export class ScheduleServer {
       return await this.#startDue(stored, row, atMs).catch(async (error: unknown) => {
         if (!isCardumenError(error) || error.code === 'closed' || error.code.startsWith('engine-')) throw error
         // The reason goes into the row, where `describe` finds it on any member.
-        const problem = { atMs, message: error.message }
+        const problem = { atMs, message: withoutSecrets(error.message) }
         await this.#parts.member.engine.transact(replacementOf(stored, { ...row, trouble: problem }))
         return false
       })

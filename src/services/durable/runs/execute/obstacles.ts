@@ -6,6 +6,7 @@
  * clean up. While no code of its module is alive at all, it waits, since that may be a gap between two deployments.
  */
 import { isCardumenError } from '../../../../base/cardumen-error.ts'
+import { withoutSecrets } from '../../../../base/redaction.ts'
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
 import type { Entry } from '../../../../platform/journal.ts'
 import type { JobFailure } from '../../../../platform/workers.ts'
@@ -48,7 +49,9 @@ export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Pro
   await postpone(record, `The run is pinned to ${versionText(pin)}, which no live member has.`, pinnedCodeGraceMs)
 }
 
-export async function onLost(record: RunRecord, failure: JobFailure, used: Code): Promise<void> {
+export async function onLost(record: RunRecord, reported: JobFailure, used: Code): Promise<void> {
+  // It may quote what a module has thrown while it was loading, or what has ended its thread.
+  const failure = { ...reported, message: withoutSecrets(reported.message) }
   const { code, message, executed } = failure
   if (code === 'address-unknown' || code === 'closed')
     await record.release(executed === 'no' ? undefined : afterCutOff(record.row, 'work'))

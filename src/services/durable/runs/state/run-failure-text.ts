@@ -2,6 +2,7 @@
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { codesOf, missingMessageOf } from '../../../../base/error-details.ts'
+import { withoutSecrets } from '../../../../base/redaction.ts'
 import { oneLine, redacted } from '../../../../base/safe-text.ts'
 import { attempt, fieldOf, isError, messageOf } from '../../../../base/thrown.ts'
 import { abridged } from '../../../../base/text.ts'
@@ -40,7 +41,7 @@ function innerOf(error: Error): unknown {
 }
 
 export function shortLine(message: string, lengthMax = charactersMax): string {
-  const text = oneLine(redacted(message))
+  const text = oneLine(withoutSecrets(message))
   return abridged(text, lengthMax).toWellFormed()
 }
 
