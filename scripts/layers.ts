@@ -77,7 +77,7 @@ export const innerLayers: Readonly<Record<string, readonly string[]>> = {
     'local',
     ...['buckets', 'telemetry', 'platform', 'programs', 'reloads'],
     ...['jobs', 'bundles', 'mount', 'working-folders'],
-    ...['hosts', 'conversion', 'detached'],
+    ...['hosts', 'encryption', 'conversion', 'detached'],
     ...['joining', 'join.ts'],
     ...['daemons', 'operations', 'lending', 'client', 'export', 'network'],
   ],

@@ -88,6 +88,12 @@ export const errorCodes = {
   'state-newer': 'The state folder, or the system in the engine, was written by a newer version of cardumen.',
   // [Convert it](docs/guides/operations/upgrading.md#the-procedure). `join` does that by itself.
   'state-older': 'An earlier release has stored the system, and this command does not convert it.',
+  // Give the process [the system's key](docs/guides/operations/encryption.md). A restored system has the key that it had at
+  // the backup.
+  'encryption-key-wrong': 'The system is encrypted, and the process has no key or another key.',
+  // Stop all processes, and [run `cardumen encrypt`](docs/guides/operations/encryption.md#encrypt-an-existing-system). Repeat
+  // the command if it was interrupted.
+  'encryption-pending': 'The process has a key, but the values of the system are not encrypted yet.',
   // [Restore a backup](docs/guides/operations/back-up-and-restore.md). A single row of durable work can be
   // [removed](docs/reference/durable-work.md#damaged-rows). Otherwise, without a backup, move the state
   // folder away and join again; the system then starts empty.

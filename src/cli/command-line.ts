@@ -20,6 +20,7 @@ import { cardumenVersion } from '../base/version.ts'
 import { type CommandDefinition, option, type StandardOptions } from './shell/command.ts'
 import { auditCommand } from './naming/audit-command.ts'
 import { backupCommand, migrateCommand, restoreCommand } from './system/backup-command.ts'
+import { encryptCommand } from './system/encrypt-command.ts'
 import { rekeyCommand } from './system/rekey-command.ts'
 import { databaseCommand } from './system/database-command.ts'
 import { callCommand } from './naming/call.ts'
@@ -141,6 +142,7 @@ const families: Readonly<Record<string, readonly CommandDefinition[]>> = {
     drainCommand,
     lendCommand,
     rekeyCommand,
+    encryptCommand,
   ],
   Naming: [
     lsCommand,

@@ -52,6 +52,7 @@ import type { SharedTimer } from './shared-timer.ts'
 import { LeaseGuard } from './lease-guard.ts'
 import type { Waits } from './task-waits.ts'
 import { type MemberRole, tagsOfRole, type Tags } from './member-role.ts'
+import { encryptionFeature, keyMissing } from '../platform/encryption.ts'
 
 const leaseTtlMsDefault = 10_000
 /** Time that stopped or busy peers have to acknowledge that this member is leaving. */
@@ -377,6 +378,8 @@ export class Member implements AsyncDisposable {
   async #start(platform: MemberPlatform, { tags, role = 'program', command, isCaller }: MemberOptions): Promise<void> {
     const onMoved = (moved: readonly Endpoint[]): Promise<void> =>
       this.#membership.update(this.address, this.#lease, { endpoints: moved })
+    // The system may have been encrypted since the engine was opened.
+    const lacksKey = platform.engine.encryption === undefined
     const endpoints = await this.#links.listen(`${this.id}.${incarnationOf(this.address)}`, onMoved, this.#lease.id)
     try {
       const { pid, host, site, user } = platform.process
@@ -399,10 +402,12 @@ export class Member implements AsyncDisposable {
         this.#lease,
       )
       await Promise.all([this.#membership.start(), this.#names.start()])
+      if (lacksKey && this.isMarked(encryptionFeature)) throw keyMissing()
     } catch (error) {
       await Promise.allSettled([this.#links.close(), this.#membership.close(), this.#names.close()])
       throw error
     }
+    if (lacksKey) this.onceInUse(encryptionFeature, () => void this.#leave('expelled'))
     void this.#lease.ended.then(() => this.#leave(platform.engine.failure === undefined ? 'expelled' : 'engine-failed'))
   }
 

@@ -22,7 +22,7 @@ import {
 import { isName } from '../base/name.ts'
 import { fromUtf8, toUtf8 } from '../base/text.ts'
 import { levelOf, ownLevel } from '../base/version.ts'
-import { claimRow, pagesOf } from './engine-rows.ts'
+import { claimRow, entriesBelow, pagesOf } from './engine-rows.ts'
 import { follow, type Following, type FollowingMember } from './follow-prefix.ts'
 import type { PeerRecord } from './links/link-opening.ts'
 import { sleep } from './sleep.ts'
@@ -85,6 +85,8 @@ interface Row {
   readonly tags: Tags
   /** The level of its release. Read it with `levelOf`. */
   readonly level?: number
+  /** Set in an encrypted system: the name of the key with which it has joined. */
+  readonly keyName?: string | undefined
 }
 
 interface Known extends PeerRecord {
@@ -118,6 +120,13 @@ export async function storedMembers(engine: Pick<Engine, 'list'>): Promise<Membe
   const entries: Entry[] = []
   for await (const page of pagesOf(engine, prefix)) entries.push(...page.entries)
   return entries.flatMap(({ key, value, lease }) => readRow(key, value, lease)?.entry ?? [])
+}
+
+/** The names of the members that have joined an encrypted system with none of these keys. */
+export async function membersWithoutKeys(engine: Pick<Engine, 'list'>, keyNames: readonly string[]): Promise<string[]> {
+  const rows = await entriesBelow(engine, prefix)
+  const others = rows.filter(({ value }) => !keyNames.includes(parsed(value)?.keyName ?? ''))
+  return others.map(({ key }) => key.slice(prefix.length))
 }
 
 /** Undefined if the member has left. */
@@ -171,6 +180,7 @@ export class Membership {
       publicKey: publicKey.toHex(),
       joinedMs: this.#options.clock.wallMs(),
       level: ownLevel,
+      keyName: engine.encryption?.keyName,
     }
     const put = { kind: 'put' as const, key: prefix + id, value: toUtf8(JSON.stringify(row)), lease: lease.id }
     if (typeof (await claimRow(this.#options, put.key, [put])) === 'number') return address(id, claim.incarnation)

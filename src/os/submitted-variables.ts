@@ -14,7 +14,7 @@ export const sharedNamesVariable = 'CARDUMEN_SHARED_VARIABLES'
 /** These describe the host's installation. A name cannot show that a value is no secret, so no other is passed on. */
 const installationName =
   /^(?:PATH|SHELL|LANG|LANGUAGE|LC_\w+|TZ|LD_LIBRARY_PATH|CUDA_(?:VISIBLE_DEVICES|DEVICE_ORDER)|NODE_(?:ENV|OPTIONS|EXTRA_CA_CERTS|USE_SYSTEM_CA)|SSL_CERT_(?:FILE|DIR)|APPDATA|LOCALAPPDATA|PATHEXT|COMSPEC)$/i
-const ownSecretName = /^CARDUMEN_(?:CONTENTS_|.*(?:PASSWORD|SECRET|TOKEN))/
+const ownSecretName = /^CARDUMEN_(?:CONTENTS_|ENCRYPTION_|.*(?:PASSWORD|SECRET|TOKEN))/
 const addedForSlurm = /^(?:SLURMD?|HYDRA|OMPI_MCA|PRTE_MCA)_/
 const addedByNpm = /^(?:npm_config_.*|npm_(?:node_)?execpath|INIT_CWD)$/
 

@@ -14,6 +14,7 @@ import { BackgroundErrors } from '../base/background-errors.ts'
 import type { CardumenError } from '../base/cardumen-error.ts'
 import type { Revision } from '../base/identifiers.ts'
 import type { Signal } from '../base/signal.ts'
+import type { Encryption } from './encryption.ts'
 import type { ObjectStore } from './object-store.ts'
 import type { Condition } from './write-condition.ts'
 import type { RunStore, RunWrite } from './run-store.ts'
@@ -56,6 +57,9 @@ export interface Engine {
   readonly writeCount?: number
   /** Set if the transactions of a program can write to the engine's database. */
   readonly staging?: Staging
+  /** Set if the system is encrypted. This engine object then encrypts users' values, and `unencrypted` stores them. */
+  readonly encryption?: Encryption
+  readonly unencrypted?: Engine
   /** Set if the engine has a clock of its own. */
   readonly time?: SystemTime
   /** Takes another sample for `time`. */
@@ -113,6 +117,8 @@ export interface Engine {
   onServerStarted?(listener: () => void): void
   /** Ends the lease of another process, which the caller has seen dead. Unset if the engine notices such deaths by itself. */
   endLeaseOfDead?(lease: LeaseId): Promise<void>
+  /** Makes every open engine object of the system fail, this one included, as a restore does. Set if thin clients can exist. */
+  endClients?(): Promise<void>
   /** Hints that the lease's holder may have died: the engine checks immediately instead of at its next interval. */
   suspect(lease: LeaseId): void
   /**
@@ -187,6 +193,8 @@ export interface Transaction {
   readonly otherwise?: readonly Operation[]
   /** Writes of the run store. Their conditions count like `conditions`, and the rest like `then`. */
   readonly runs?: readonly RunWrite[] | undefined
+  /** Set if `runs` are encrypted: what `mentionsIn` has found in them before, encrypted too. */
+  readonly mentions?: Uint8Array | undefined
 }
 
 export interface TransactionResult {

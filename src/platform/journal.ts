@@ -306,6 +306,7 @@ export interface RunOrigin {
   readonly startId: string | undefined
   /** Greater than that of every former owner. */
   readonly fence: number
+  readonly isEncrypted?: boolean
 }
 
 /**

@@ -13,6 +13,7 @@ import type { RunWrite } from './run-store.ts'
 /** The value that remains keeps no file. The collector empties it when no run mentions a file or a directory. */
 export const runMentionsKey = 'file-upkeep/mentioned'
 
+const none = new Uint8Array(0)
 const letterA = 0x41
 const asBytes = { first: 1, zero: 0, zerosStart: 17, zerosEnd: 26, length: 33 }
 const inBase64 = { first: letterA, zero: letterA, zerosStart: 23, zerosEnd: 34, length: 44 }
@@ -23,14 +24,25 @@ const portZerosMax = 11
 export function withRunMentions(checked: CheckedTransaction): CheckedTransaction {
   const { transaction, sizeBytes } = checked
   if (transaction.runs === undefined) return checked
-  const mentions: Uint8Array[] = []
-  for (const write of transaction.runs) findInWrite(write, mentions)
-  if (mentions.length === 0) return checked
-  const value = concatBytes(mentions)
+  const value = transaction.mentions ?? mentionsIn(transaction.runs)
+  if (value.length === 0) return checked
   return {
     transaction: { ...transaction, then: [...transaction.then, { kind: 'put', key: runMentionsKey, value }] },
     sizeBytes: sizeBytes + value.length,
   }
+}
+
+/** One after another. */
+export function mentionsIn(writes: readonly RunWrite[]): Uint8Array {
+  const mentions: Uint8Array[] = []
+  for (const write of writes) findInWrite(write, mentions)
+  return mentions.length === 0 ? none : concatBytes(mentions)
+}
+
+export function hasMention(bytes: Uint8Array): boolean {
+  const mentions: Uint8Array[] = []
+  findInBytes(bytes, mentions)
+  return mentions.length > 0
 }
 
 function findInWrite({ key, put, parts = [] }: RunWrite, mentions: Uint8Array[]): void {

@@ -36,6 +36,8 @@ export interface StagedRow {
 export interface CommittedRow extends StagedRow {
   /** Greater than that of every row which was committed before this one was added, or added earlier in its transaction. */
   readonly position: number
+  /** The size of its value in the table, if that is encrypted. */
+  readonly storedBytes?: number
 }
 
 /** A range, with both of its ends. */
@@ -46,8 +48,9 @@ export const positionMax: number = Number.MAX_SAFE_INTEGER
 export const bytesPerRead: number = 8 * 1_048_576
 
 /** Whether `Staging.read` may have left out later rows. */
-export function isFullPage({ rowsPerRead }: Pick<Staging, 'rowsPerRead'>, rows: readonly StagedRow[]): boolean {
-  return rows.length >= rowsPerRead || rows.reduce((sum, { value }) => sum + value.length, 0) >= bytesPerRead
+export function isFullPage({ rowsPerRead }: Pick<Staging, 'rowsPerRead'>, rows: readonly CommittedRow[]): boolean {
+  if (rows.length >= rowsPerRead) return true
+  return rows.reduce((sum, { value, storedBytes }) => sum + (storedBytes ?? value.length), 0) >= bytesPerRead
 }
 
 export interface Staging {

@@ -35,7 +35,7 @@ export function carriedStaging(engine: Engine): Staging {
       for await (const { entries } of pagesOf(engine, carriedPrefix))
         for (const row of entries.map(rowOf)) {
           if (!among.some(([first, last]) => row.position >= first && row.position <= last)) continue
-          rows.push(row)
+          rows.push({ ...row, value: (await engine.encryption?.decrypt(row.value)) ?? row.value })
           if (isFullPage({ rowsPerRead }, rows)) return rows
         }
       return rows

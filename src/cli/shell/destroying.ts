@@ -63,6 +63,7 @@ export const destroyingCommands: Readonly<Record<string, readonly Destroying[]>>
   'work tuples': [{ flags: ['cancel'], reaches: objects('space') }],
   'work discard': [{ reaches: () => system }],
   waits: [{ flags: ['break'], reaches: () => system }],
+  encrypt: [{ reaches: () => system }],
   rekey: [{ reaches: () => system }],
   restore: [{ reaches: () => system }],
   migrate: [{ reaches: () => system }],

@@ -29,7 +29,7 @@ import { note } from './terminal.ts'
 const servingCommands: ReadonlySet<unknown> = new Set(['dav', 'export', 'gateway', 'http'])
 
 /** The commands that imply `--everyone`. */
-const commandsForEveryone: ReadonlySet<string> = new Set(['backup', 'restore', 'migrate', 'rekey'])
+const commandsForEveryone: ReadonlySet<string> = new Set(['backup', 'restore', 'migrate', 'rekey', 'encrypt'])
 
 /** @throws CardumenError `system-absent`, `state-unwritable`, and the errors of `join`. */
 export async function joinExisting(options: StandardOptions, signal?: AbortSignal): Promise<System> {

@@ -1,7 +1,7 @@
 /** `cardumen backup`, `restore` and `migrate`: copy the state of the system to a file, from a file, or to another engine. */
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
-import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { CopyOptions } from '../../engines/engine-snapshot.ts'
 import type { BackedUp, Restored } from '../../engines/sqlite/state-backup.ts'
@@ -17,6 +17,7 @@ import { Interruption } from '../shell/interruption.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { note, print } from '../shell/terminal.ts'
 import { size, someOf } from '../../admin/units.ts'
+import { encryptionKeyOf } from '../../node/local/encryption-key.ts'
 
 interface Options extends StandardOptions, HostLocationOptions {
   readonly engine?: string | undefined
@@ -193,11 +194,19 @@ async function backUp(
   )
 }
 
-/** Moves the runs that a copy has carried into the run store, so that the first member need not. */
-async function finishConversion(folder: string, engine: string | undefined): Promise<void> {
+/** Moves the runs that a copy has carried into the run store, so that the first member need not. That needs the key, if it has one. */
+async function finishConversion(folder: string, address: string | undefined): Promise<void> {
   const { hostOf, openEngine } = await import('../../node/joining/open-engine.ts')
-  const options = { engine: engine ?? '', create: false, raisesFormat: false, hasBegunConversion: true, warn: note }
-  await using _ = await openEngine(folder, await hostOf(folder), options).catch(recoverWith(undefined, 'state-older'))
+  const options = { engine: address ?? '', create: false, raisesFormat: false, hasBegunConversion: true, warn: note }
+  try {
+    await using engine = await openEngine(folder, await hostOf(folder), { ...options, keyUse: 'looks' })
+    if (engine.encryption === undefined && encryptionKeyOf() !== undefined)
+      note('This state is not encrypted. Run "cardumen encrypt" before you start processes that have a key.')
+  } catch (error) {
+    if (isCardumenError(error, 'encryption-key-wrong') || isCardumenError(error, 'encryption-pending'))
+      note(`${error.message} ${error.hint}`)
+    else if (!isCardumenError(error, 'state-older')) throw error
+  }
 }
 
 function nextStep(from: string | undefined, to: string): string {

@@ -245,7 +245,8 @@ function disk(folder: string): Result {
 
 async function engine(folder: string): Promise<Result> {
   const host = await hostOf(folder)
-  await using opened = await openEngine(folder, host, { engine: engineAddressOf({}) ?? 'sqlite', raisesFormat: false })
+  const options = { engine: engineAddressOf({}) ?? 'sqlite', raisesFormat: false, keyUse: 'looks' } as const
+  await using opened = await openEngine(folder, host, options)
   const key = `doctor/${process.pid}`
   const timesMs: number[] = []
   for (let count = 0; count < commitsMeasured; count++) {

@@ -11,6 +11,7 @@ import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { openExisting } from '../shell/joined.ts'
 import { confirm } from '../shell/question.ts'
 import { note, print } from '../shell/terminal.ts'
+import { encryptionKeyOf } from '../../node/local/encryption-key.ts'
 
 export interface RekeyReport extends Holders {
   readonly isDone: boolean
@@ -60,7 +61,11 @@ export const rekeyCommand = defineCommand({
       const hosts = await import('../../node/hosts/administration.ts')
       administration = stack.use(await hosts.Administration.open(folder, options))
     }
-    const engine = administration?.engine ?? stack.use(await openExisting(options))
+    const { withEncryption } = await import('../../node/conversion/open-converted.ts')
+    const engine =
+      administration === undefined
+        ? stack.use(await openExisting(options))
+        : await withEncryption(administration.engine, { encryptionKey: encryptionKeyOf() })
     if (!isDry) await checkStopped(engine)
     await administration?.checkReplaceable(folder)
     const secretPrefixes = [gatewayPrefix, passwordPrefix]

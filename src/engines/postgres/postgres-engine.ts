@@ -241,6 +241,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
     await this.#tidyRuns()
   }
 
+  async endClients(): Promise<void> {
+    await this.database.query('call @.end_clients()')
+  }
+
   onServerStarted(listener: () => void): void {
     this.#onServerStarted.push(listener)
   }

@@ -111,6 +111,19 @@ begin
   commit;
 end $$;
 
+-- Like "transfer_clear", this lets every client find its history lost. It removes nothing.
+create procedure @.end_clients() language plpgsql as $$
+declare
+  head bigint;
+begin
+  call @.begin_write();
+  head := (select @.turn(id, 0) from @.system) + 1;
+  perform @.raise_versions(0);
+  insert into @.commits (revision, seq) values (head, head);
+  insert into @.gaps values (0, head);
+  commit;
+end $$;
+
 create procedure @.transfer_add(
   expected text, revisions bigint[], created_revisions bigint[], keys bytea[], long_keys bytea[], contents bytea[],
   inout is_ours bool default null

@@ -26,6 +26,7 @@ import { ownFolder } from './own-package.ts'
 import { bundleBytesMax, pack, thisPlatform } from './pack.ts'
 import { engineVariable } from '../local/state-folder.ts'
 import { filesOf, unpack, verified } from './unpacked.ts'
+import { withoutKey } from '../local/encryption-key.ts'
 
 export const bundleUnusedMsMax = 3_600_000
 const copyName = hash('sha256', ownFolder).slice(0, 8)
@@ -109,7 +110,7 @@ export class BundleFolder implements BundleFiles {
         module: pathToFileURL(module).href + index.query,
         nodeArguments: () => jobArguments(rights),
         // A job has no right to join.
-        env: { ...variables, [engineVariable]: '' },
+        env: { ...variables, ...withoutKey, [engineVariable]: '' },
         workingFolder: project,
       }),
       program: ({ env, workingFolder, relay }) => {

@@ -15,6 +15,7 @@ import { startableOf, workClient } from '../../services/durable/work/client.ts'
 import { isWork, type Work, type WorkClient } from '../../services/durable/work/interface.ts'
 import type { ThinClient } from '../../services/thin-client.ts'
 import { clientIdleMs, SuspensionDelay } from './suspension-delay.ts'
+import { checkedKey } from '../../platform/encryption.ts'
 
 /** The options of `connect`. */
 export interface ConnectOptions {
@@ -25,6 +26,8 @@ export interface ConnectOptions {
    * tokens.
    */
   readonly password?: Password | undefined
+  /** As for `join`. Default: `CARDUMEN_ENCRYPTION_KEY`, else the text of the file `CARDUMEN_ENCRYPTION_KEY_FILE`. */
+  readonly encryptionKey?: string | undefined
   /** With false, calls fail with `system-absent` while there is no system. Default: true, unless `CARDUMEN_CREATE` is `no`. */
   readonly create?: boolean | undefined
   /** As for `join`. It applies to runs of modules. Default: `CARDUMEN_RELEASE`. */
@@ -58,13 +61,14 @@ export interface ThinSystem extends AsyncDisposable {
  * @throws CardumenError `option-invalid`, `name-invalid`. A missing URL fails only the calls, so that a build needs none.
  */
 export function connect(options: ConnectOptions = {}): ThinSystem {
-  checkOptionNames('connect', options, ['engine', 'password', 'create', 'release', 'waitUntil'])
+  checkOptionNames('connect', options, ['engine', 'password', 'encryptionKey', 'create', 'release', 'waitUntil'])
   checkFlag('create', options.create)
   const { release = process.env['CARDUMEN_RELEASE'] || undefined } = options
   if (release !== undefined) checkRelease('release', release)
   if (options.engine !== undefined) checkedAddress(options.engine)
   const password = sharePassword(options.password)
-  const { waitUntil } = options
+  const { encryptionKey, create: creates, waitUntil } = options
+  if (encryptionKey !== undefined) checkedKey('encryptionKey', encryptionKey)
   if (waitUntil !== undefined && typeof waitUntil !== 'function')
     throw invalidOption('waitUntil', waitUntil, 'a function')
   const delay = waitUntil && new SuspensionDelay(waitUntil)
@@ -77,7 +81,7 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
     const onOpening = (given: typeof database): void => {
       database = given
     }
-    current = await openClient({ address, password, creates: options.create, idleClosing, onOpening }, release)
+    current = await openClient({ address, password, creates, idleClosing, onOpening, release, encryptionKey })
     return current
   })
   let isClosed = false

@@ -14,13 +14,20 @@ import { createsByDefault, refuseMisspeltVariables } from '../local/system-choic
 import { projectFolder } from '../local/state-folder.ts'
 import { registeredTracer } from '../telemetry/registered-tracer.ts'
 import { withSystemTime } from '../../platform/system-time.ts'
+import { encryptionKeyOf } from '../local/encryption-key.ts'
 
-export async function openClient(options: PostgresOptions, release: string | undefined): Promise<ThinClient> {
+interface ClientOptions extends PostgresOptions {
+  readonly release: string | undefined
+  readonly encryptionKey: string | undefined
+}
+
+export async function openClient({ release, encryptionKey, ...options }: ClientOptions): Promise<ThinClient> {
   refuseMisspeltVariables()
   const tracerOf = await registeredTracer()
   const creates = options.creates ?? createsByDefault()
   const engine = await openConverted(() => openPostgresEngine({ ...options, creates }), {
     raiseFormat: () => raiseFormat(options),
+    encryptionKey: encryptionKeyOf(encryptionKey),
   })
   return new ThinClient({
     engine,

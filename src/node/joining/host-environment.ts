@@ -1,7 +1,6 @@
 /** What the services get from a real host: its disk, its users and the processes that it starts. */
 import { freemem } from 'node:os'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
-import type { SharedPassword } from '../../engines/shared-password.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import type { SystemEnvironment } from '../../services/wiring.ts'
 import { bundleProject, isConfined, syncRelayVariable } from '../local/bundle-variables.ts'
@@ -25,6 +24,8 @@ import { loginFileVariable } from '../../os/host-login.ts'
 import { submittedVariables, variablesForPrograms, withHostSearchPath } from '../../os/submitted-variables.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { isRemoved } from '../../os/own-node.ts'
+import { keyFileVariable } from '../../platform/encryption.ts'
+import type { JoinSettings } from './join-settings.ts'
 
 /** @param host - the name of this host, in a system on several machines. */
 export function hostEnvironment(
@@ -96,11 +97,9 @@ export function hostEnvironment(
  * @param host - undefined in a system of one machine.
  */
 export function processesOf(
-  stateFolder: string,
+  { folder: stateFolder, address, password, encryptionKey }: JoinSettings,
   engine: Engine,
-  address: string | undefined,
   host: string | undefined,
-  password: string | SharedPassword | undefined,
 ): Processes {
   const isPostgres = isPostgresAddress(address)
   const joinVariables = { ...variablesFor(stateFolder, address), ...(isPostgres && hostVariables(host)) }
@@ -126,9 +125,15 @@ export function processesOf(
       const postgres = isPostgres ? { url: address, variables: login?.variables } : undefined
       const stored =
         baseEnv && (await (await import('./program-login.ts')).storeProgramLogin(stateFolder, engine, postgres))
-      const readable = [...(login?.files ?? []), stored?.[loginFileVariable] ?? []].flat()
+      const ofKey =
+        encryptionKey === undefined ? undefined : (await import('./program-login.ts')).keyVariablesOf(encryptionKey)
+      const readable = [
+        ...(login?.files ?? []),
+        stored?.[loginFileVariable] ?? [],
+        ofKey?.[keyFileVariable] ?? [],
+      ].flat()
       if (isConfinedProgram) nodeArguments.push(...readable.map((path) => `--allow-fs-read=${path}`))
-      const own = !hasChosenSystem && { ...joinVariables, ...stored }
+      const own = !hasChosenSystem && { ...joinVariables, ...stored, ...ofKey }
       const env = { ...(isKeptService && login?.variables), ...spec.env, ...own, ...pooler }
       // A kept service cannot reserve a card, and uses those of its own settings.
       if (!isKeptService)

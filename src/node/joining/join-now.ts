@@ -1,6 +1,5 @@
 /** Makes a new member: it opens the engine, joins with the kernel, and starts the `System` on that member. */
 import { flushCompileCache } from 'node:module'
-import type { SharedPassword } from '../../engines/shared-password.ts'
 import type { SystemEnvironment } from '../../services/wiring.ts'
 import { isUserProcess } from '../local/bundle-variables.ts'
 import { hasProvider } from '../telemetry/registered-tracer.ts'
@@ -25,6 +24,7 @@ import { hostEnvironment, hostVariables, processesOf } from './host-environment.
 import { type JoinSettings, joinSettingsOf } from './join-settings.ts'
 import { joinMember, platformOf } from './member-platform.ts'
 import { borrowOrOpen, openEngine } from './open-engine.ts'
+import { keyVariable } from '../../platform/encryption.ts'
 
 /** Late enough not to delay the first calls. */
 const cacheFlushDelayMs = 500
@@ -67,7 +67,7 @@ interface Joining {
 
 async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']): Promise<System> {
   const { options, settings, thread, engine } = joining
-  const { folder, address, url, enrolment, password, copy, switches, log } = settings
+  const { folder, address, url, enrolment, copy, switches, log } = settings
   const { contents = (thread === undefined && process.env['CARDUMEN_CONTENTS']) || undefined } = options
   if (contents !== undefined)
     await (await import('../platform/choose-shared-store.ts')).chooseStore(engine, contents, options.signal)
@@ -80,13 +80,13 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
   const member = await joinMember(platform, memberOptions)
   member.reach.delegate = thread?.owner?.name
   const followsRoot = thread?.owner?.followsRoot ?? switches.followsRoot
-  const owner = ownerOf(() => system, { ...lease, ...options, engine: address ?? '' }, password, followsRoot)
+  const owner = ownerOf(() => system, { ...lease, ...options, engine: address ?? '' }, settings, followsRoot)
   const system: System = await System.start(
     member,
     {
       ...hostEnvironment(folder, engine, mountOptionsOf(settings, host?.name), host?.name),
       ...hooksOf(joining, () => system),
-      processes: processesOf(folder, engine, address, host?.name, password),
+      processes: processesOf(settings, engine, host?.name),
       warn: log.warn,
       logFailure: switches.logsProblems ? log.error : undefined,
       joinsAnyRelease: switches.joinsAnyRelease,
@@ -170,15 +170,17 @@ function hooksOf(
   }
 }
 
-function mountOptionsOf({ folder, address, url, password, log }: JoinSettings, host: string | undefined): MountOptions {
+function mountOptionsOf(settings: JoinSettings, host: string | undefined): MountOptions {
+  const { folder, address, url, password, encryptionKey, log } = settings
   return {
     ...locationAt(folder),
     engine: address ?? '',
     env: url === undefined ? {} : hostVariables(host),
-    login: async () =>
-      url === undefined
-        ? {}
-        : (await (await import('../hosts/postgres-login.ts')).loginOfProgram(url, password)).variables,
+    login: async () => ({
+      ...(url !== undefined &&
+        (await (await import('../hosts/postgres-login.ts')).loginOfProgram(url, password)).variables),
+      ...(encryptionKey !== undefined && { [keyVariable]: encryptionKey }),
+    }),
     onFailure: log.warn,
   }
 }
@@ -192,7 +194,7 @@ async function leaseOfHost(folder: string): Promise<Pick<JoinOptions, 'leaseTtlM
 function ownerOf(
   system: () => System,
   { engine, network, leaseTtlMs, release }: JoinOptions,
-  password: string | SharedPassword | undefined,
+  { password, encryptionKey }: JoinSettings,
   followsRoot: boolean,
 ): Owner {
   return {
@@ -208,12 +210,14 @@ function ownerOf(
         ...(leaseTtlMs !== undefined && { leaseTtlMs }),
       },
       password,
+      encryptionKey,
       followsRoot,
       capabilities: Object.entries(system().environment).map(([name, each]) => [name, Capability.toText(each)]),
     }),
     onImported: (url) => system().internals.onImported(url, true),
     onEnginePort(port) {
-      const engine = system().internals.member.engine as PostgresEngine
+      const own = system().internals.member.engine
+      const engine = (own.unencrypted ?? own) as PostgresEngine
       void import('../../engines/postgres/lending/engine-lender.ts').then(({ lendEngine }) => lendEngine(engine, port))
     },
     onPagerPort(port) {

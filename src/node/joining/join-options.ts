@@ -23,6 +23,11 @@ export interface JoinOptions extends SystemLocation {
    * Default: true, unless `CARDUMEN_CREATE` is `no`.
    */
   readonly create?: boolean | undefined
+  /**
+   * The key with which the system's values are encrypted: 32 random bytes in base64. A new system that is joined with a key is
+   * encrypted from its start. Default: `CARDUMEN_ENCRYPTION_KEY`, else the text of the file `CARDUMEN_ENCRYPTION_KEY_FILE`.
+   */
+  readonly encryptionKey?: string | undefined
   /** Cancels joining. */
   readonly signal?: Signal
   /**

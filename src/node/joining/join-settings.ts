@@ -13,6 +13,7 @@ import { refuseMisspeltVariables, refuseIgnoredName } from '../local/system-choi
 import { type RoleSwitches, switchesOf } from '../local/role-switches.ts'
 import type { JoinOptions, RoleOptions } from './join-options.ts'
 import { type EngineOptions, hostOf } from './open-engine.ts'
+import { encryptionKeyOf } from '../local/encryption-key.ts'
 
 const releaseVariable = 'CARDUMEN_RELEASE'
 
@@ -23,6 +24,7 @@ export interface JoinSettings {
   readonly url: string | undefined
   readonly enrolment: HostFile | undefined
   readonly password: string | SharedPassword | undefined
+  readonly encryptionKey: string | undefined
   readonly capabilities: JoinOptions['capabilities']
   readonly release: string | undefined
   /** Set if the member represents a copy of a kept service. */
@@ -39,6 +41,7 @@ export async function joinSettingsOf(options: RoleOptions, thread: JobThread | u
   const log = logOf(options.logger)
   if (url !== undefined) refuseIgnoredName(options, url)
   const password = url && (thread?.owner?.password ?? sharePassword(options.password))
+  const encryptionKey = encryptionKeyOf(thread?.owner?.encryptionKey ?? options.encryptionKey)
   // If the system started this process, the variable is set, possibly empty, and contains all of its capabilities.
   const text = process.env[capabilitiesVariable]
   const { capabilities = text === undefined ? undefined : parseCapabilities(text) } = options
@@ -61,7 +64,22 @@ export async function joinSettingsOf(options: RoleOptions, thread: JobThread | u
     raisesFormat: switches.raisesFormat,
     servesPrograms: isStarted && role === 'mount',
     password,
+    encryptionKey,
+    keyUse: switches.keyUse,
     warn: switches.logsProblems ? log.warn : undefined,
   }
-  return { folder, address, url, enrolment, password, capabilities, release, copy, switches, log, engineOptions }
+  return {
+    folder,
+    address,
+    url,
+    enrolment,
+    password,
+    encryptionKey,
+    capabilities,
+    release,
+    copy,
+    switches,
+    log,
+    engineOptions,
+  }
 }

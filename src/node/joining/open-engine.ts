@@ -2,7 +2,7 @@
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { Password, SharedPassword } from '../../engines/shared-password.ts'
 import { openSqliteEngine } from '../../engines/sqlite/sqlite-engine.ts'
-import { openConverted } from '../conversion/open-converted.ts'
+import { type KeyOptions, openConverted, withEncryption } from '../conversion/open-converted.ts'
 import type { JobThread } from '../jobs/job-thread.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Engine } from '../../platform/engine.ts'
@@ -11,13 +11,14 @@ import { engineAddressOf, engineVariable, isEnrolled, isPostgresFolder } from '.
 import { checkSqliteIsMeant, createsByDefault, hasSqliteSystem } from '../local/system-choice.ts'
 import { ownLevel } from '../../base/version.ts'
 import type { JoinOptions } from './join-options.ts'
+import { encryptionKeyOf } from '../local/encryption-key.ts'
 
 /** Undefined if the state folder is not enrolled. */
 export async function hostOf(folder: string): Promise<HostFile | undefined> {
   return isEnrolled(folder) ? (await import('../hosts/host-file.ts')).enrolledHost(folder) : undefined
 }
 
-export interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'> {
+export interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | 'signal'>, Partial<KeyOptions> {
   /** Called when a problem with PostgreSQL stops the engine from working, and again when that is over. */
   readonly warn?: ((text: string) => void) | undefined
   readonly password?: Password | SharedPassword | undefined
@@ -30,15 +31,21 @@ export interface EngineOptions extends Pick<JoinOptions, 'engine' | 'create' | '
 }
 
 /** @param folder - the one that `stateFolderOf` gives for the same options. */
-export function openEngine(folder: string, host: HostFile | undefined, options: EngineOptions = {}): Promise<Engine> {
-  const { signal, password, warn, raisesFormat = true, hasBegunConversion, ...location } = options
+export async function openEngine(
+  folder: string,
+  host: HostFile | undefined,
+  options: EngineOptions = {},
+): Promise<Engine> {
+  const { signal, password, warn, raisesFormat = true, hasBegunConversion, keyUse, ...location } = options
   const raise = async (): Promise<void> => {
     const { placeOf, raiseFormat } = await import('../conversion/earlier-system.ts')
     await raiseFormat({ ...placeOf(location, folder), postgresPassword: password, signal })
   }
-  return openConverted(() => openAsStored(folder, host, options), {
+  return await openConverted(() => openAsStored(folder, host, options), {
     raiseFormat: raisesFormat ? raise : undefined,
     hasBegunConversion,
+    encryptionKey: encryptionKeyOf(options.encryptionKey),
+    keyUse,
     signal,
     warn,
   })
@@ -88,5 +95,11 @@ export async function borrowOrOpen(
   const port = thread?.owner && thread.connectToEngine(ownLevel)
   if (port === undefined) return await openOwn()
   const { borrowEngine } = await import('../../engines/postgres/lending/borrowed-engine.ts')
-  return (await borrowEngine(port, url).catch(recoverWith(undefined, 'closed'))) ?? (await openOwn())
+  const engine = await borrowEngine(port, url).catch(recoverWith(undefined, 'closed'))
+  const encryptionKey = thread?.owner?.encryptionKey
+  if (engine === undefined || encryptionKey === undefined) return engine ?? (await openOwn())
+  return await withEncryption(engine, { encryptionKey }).catch(async (error: unknown) => {
+    await engine.close()
+    throw error
+  })
 }

@@ -15,9 +15,11 @@ import type { Engine } from '../../platform/engine.ts'
 import { readPrivateFile, writePrivateFile } from '../local/private-file.ts'
 import { engineVariable, programLoginPath, withoutPasswords } from '../local/state-folder.ts'
 import { type ScratchFolder, scratchFolder } from '../working-folders/scratch-folder.ts'
+import { keyFileVariable } from '../../platform/encryption.ts'
+import { withoutKey } from '../local/encryption-key.ts'
 
-/** For a member whose state folder is read-only. It goes with this process. */
-let fallback: ScratchFolder | undefined
+/** For the key of encrypted values, and for a member whose state folder is read-only. It goes with this process. */
+let scratch: ScratchFolder | undefined
 
 /**
  * Resolves to the variables by which a program finds the login.
@@ -45,6 +47,12 @@ export async function storeProgramLogin(
   }
 }
 
+/** The file is not in the state folder, so that a copy of that folder lacks the key of its values. */
+export function keyVariablesOf(encryptionKey: string): Record<string, string> {
+  const path = writtenTo(inScratchFolder(`${hash('sha256', encryptionKey)}.key`), encryptionKey)
+  return { ...withoutKey, [keyFileVariable]: path }
+}
+
 /** Keys that the system does not use are not stored. */
 async function bucketVariablesFor(engine: Engine): Promise<NodeJS.ProcessEnv | undefined> {
   const variables = named(bucketLoginOf(process.env), bucketVariableName)
@@ -58,12 +66,16 @@ function named(variables: NodeJS.ProcessEnv, names: RegExp): NodeJS.ProcessEnv {
 }
 
 function written(stateFolder: string, text: string): string {
-  const write = (path: string): string => {
-    if (readPrivateFile(path) !== text) writePrivateFile(path, text)
-    return path
-  }
-  const inState = attempt(() => write(programLoginPath(stateFolder)))
-  if (inState !== undefined) return inState
-  fallback ??= scratchFolder()
-  return write(join(fallback.path, `${hash('sha256', stateFolder)}.json`))
+  const inState = attempt(() => writtenTo(programLoginPath(stateFolder), text))
+  return inState ?? writtenTo(inScratchFolder(`${hash('sha256', stateFolder)}.json`), text)
+}
+
+function writtenTo(path: string, text: string): string {
+  if (readPrivateFile(path) !== text) writePrivateFile(path, text)
+  return path
+}
+
+function inScratchFolder(name: string): string {
+  scratch ??= scratchFolder()
+  return join(scratch.path, name)
 }

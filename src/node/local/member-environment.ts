@@ -11,6 +11,8 @@ import { readEnvFiles } from '../../os/env-files.ts'
 import { resolveImport, valuesOfOption } from '../../os/node-arguments.ts'
 import type { MemberSettings } from '../../services/compute/keeper/interface.ts'
 import { engineAddressOf, locationAt, stateFolderOf, type SystemLocation } from './state-folder.ts'
+import { keyFileVariable, keyVariable } from '../../platform/encryption.ts'
+import { encryptionKeyOf } from './encryption-key.ts'
 
 export interface MemberEnvironment {
   /** Absolute paths. */
@@ -39,6 +41,14 @@ export function memberEnvironmentOf(options: MemberSettings & SystemLocation): M
       'CARDUMEN_ENGINE is in the environment file, but this command does not have it.',
       {
         hint: 'Export it for every command: the others read no file, and would not find the members.',
+      },
+    )
+  if ((variables[keyVariable] || variables[keyFileVariable]) && encryptionKeyOf() === undefined)
+    throw new CardumenError(
+      'option-invalid',
+      `${keyVariable} is in the environment file, but this command does not have it.`,
+      {
+        hint: 'Export it for every command: they read no file, and could not open the encrypted system.',
       },
     )
   const folder = stateFolderOf(options)

@@ -11,6 +11,8 @@ export interface RoleSwitches {
   readonly isSupervised: boolean
   /** False: it leaves a system in an earlier format as it is. */
   readonly raisesFormat: boolean
+  /** See `KeyOptions`. */
+  readonly keyUse?: 'looks' | 'encrypts'
   /** Whether it joins beside any release, so that an operator can look at a system that programs cannot join. */
   readonly joinsAnyRelease: boolean
   /** Whether it joins again after losing its lease, unless the option `rejoin` says otherwise. */
@@ -45,7 +47,7 @@ const command: RoleSwitches = {
   reportsMetrics: false,
   hasLeaseOfHost: true,
 }
-const looking: RoleSwitches = { ...command, raisesFormat: false }
+const looking: RoleSwitches = { ...command, raisesFormat: false, keyUse: 'looks' }
 
 const byRole: Readonly<Record<MemberRole, RoleSwitches>> = {
   program,
@@ -57,6 +59,8 @@ const byRole: Readonly<Record<MemberRole, RoleSwitches>> = {
 const byCommand: ReadonlyMap<string | undefined, RoleSwitches> = new Map([
   ['up', { ...command, takesWork: true }],
   [supervisorCommand, { ...command, isSupervised: true, followsRoot: true }],
+  ['backup', { ...command, keyUse: 'looks' }],
+  ['encrypt', { ...command, keyUse: 'encrypts' }],
   ['status', looking],
   ['doctor', looking],
   ['down', looking],

@@ -20,8 +20,8 @@ const graceVariable = 'CARDUMEN_GRACE_MS'
 /** The part of the grace that is kept for handing work over and leaving. */
 const leavingMs = 2_000
 const createVariable = 'CARDUMEN_CREATE'
-/** The variables that choose where data goes, without their prefix. */
-const selectingVariables = ['ENGINE', 'HOME', 'SYSTEM', 'CONTENTS', 'CREATE']
+/** The variables that choose where and how data is stored, without their prefix. */
+const selectingVariables = ['ENGINE', 'HOME', 'SYSTEM', 'CONTENTS', 'CREATE', 'ENCRYPTION_KEY', 'ENCRYPTION_KEY_FILE']
 
 /** For a process without the option `create`. @throws CardumenError `option-invalid`. */
 export function createsByDefault(): boolean {

@@ -18,6 +18,7 @@ import { enrolledHost, type HostFile, onAddressChanged, writeHostFile } from '..
 import { leadsHere } from '../hosts/host-location.ts'
 import { agentRows, engineAddressKey, hostRows, tokenRows } from '../hosts/host-rows.ts'
 import { TokenServer } from '../hosts/redeeming/token-server.ts'
+import { encryptionKeyOf } from '../local/encryption-key.ts'
 
 const leaseTtlMs = 10_000
 
@@ -36,6 +37,8 @@ export async function serveAgent(folder: string, signal: AbortSignal, events: Ag
   const log = (text: string): void => events.log(text)
   const host = enrolledHost(folder)
   await using engine = await openConverted(() => openHostEngine(folder, host, signal), {
+    encryptionKey: encryptionKeyOf(),
+    keyUse: 'looks',
     raiseFormat: async () =>
       (await import('../conversion/earlier-system.ts')).raiseFormat({ folder, server: host.engine, signal }),
     signal,

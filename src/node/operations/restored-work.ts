@@ -3,7 +3,8 @@
  *
  * A backup notes which members were alive. After a restore they are gone, and this tells their runs from those that had crashed.
  * A restore keeps the pause of all work, and writes it together with the backup's rows, so no member sees the system without it.
- * A backup lacks the variables of detached programs, so a restore takes those that the replaced state still has.
+ * A backup lacks the variables of detached programs, so a restore takes those that the replaced state still has, unless
+ * the two are encrypted differently.
  */
 import type { DatabaseSync } from 'node:sqlite'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -16,6 +17,10 @@ import { backupMembersKey, backupMembersValue } from '../../services/members/bac
 import { workPauseKey } from '../../services/members/work-pause.ts'
 import type { Row } from '../../store/row-formats.ts'
 import { memberRows } from '../hosts/host-rows.ts'
+import { equalBytes } from '../../base/bytes.ts'
+import { keyRingKey } from '../../platform/encryption.ts'
+
+const none = new Uint8Array(0)
 
 /** The keys that a restore into PostgreSQL or etcd does not delete, so that it still finds them if it is killed and repeated. */
 export const keptByRestore: readonly string[] = [workPauseKey]
@@ -58,9 +63,11 @@ export async function planRestore(
 ): Promise<RestorePlan> {
   const rows: Row[] = []
   try {
+    const [ring, replacedRing] = [await backup.get(keyRingKey), await readReplaced?.(keyRingKey)]
+    const hasSameKeys = equalBytes(ring?.value ?? none, replacedRing?.value ?? none)
     for await (const { key } of backup.rows(variablesPrefix)) {
       const row = await readReplaced?.(key)
-      if (row !== undefined) rows.push(row)
+      if (row !== undefined && hasSameKeys) rows.push(row)
     }
     const pause = await readReplaced?.(workPauseKey)
     if (pause !== undefined) return { rows: [...rows, pause], workPausedIn: 'replaced' }

@@ -87,6 +87,7 @@ export interface ThreadOwner {
   }
   /** The option `password`, in the form that threads share. */
   readonly password?: string | Int32Array<SharedArrayBuffer> | undefined
+  readonly encryptionKey?: string | undefined
   readonly capabilities: readonly (readonly [name: string, text: string])[]
 }
 

@@ -39,14 +39,11 @@ import {
   referenceKey,
   referencePrefix,
   type HostContents,
-  inlineBytesMax,
   type PieceName,
   type Prepared,
   type ReadOptions,
   sharedStoreFeature,
   sizeOfBlock,
-  type StoredValue,
-  referenceToValue,
 } from './interface.ts'
 import { LayerReader } from './layers.ts'
 import { asCardumenError, LocalStore, type Staged, sumsName, throwIfCancelled } from './local-store.ts'
@@ -55,6 +52,7 @@ import { claimSweep, type SweepTurn } from './sweep-turns.ts'
 import { contentMissing, Reader } from './content-reader.ts'
 import type { SharedStore, SharedStoreParts } from './shared-store.ts'
 import type { Upload } from './content-upload.ts'
+import { type Values, valuesOf } from './stored-values.ts'
 
 export { holderExists } from './content-holders.ts'
 export type { DiskCache } from './disk-cache.ts'
@@ -62,6 +60,7 @@ export { Draft } from './draft.ts'
 export { dataBytesOf, encodeIndex } from './layers.ts'
 export { LocalStore } from './local-store.ts'
 export type { SharedStore } from './shared-store.ts'
+export type { Values } from './stored-values.ts'
 
 /** Short, so that programs that run only briefly collect too. */
 const firstUpkeepMs = 1_000
@@ -90,10 +89,10 @@ interface ContentsParts {
   readonly sharedStoreCode?: SharedStoreCode | undefined
 }
 
-/** The methods of `Contents` that durable runs need. */
-export type Values = Pick<Contents, 'store' | 'load'>
-
-export class Contents {
+export class Contents implements Values {
+  readonly store: Values['store']
+  readonly load: Values['load']
+  readonly hold: Values['hold']
   readonly files: ContentFiles
   readonly local: LocalStore
   readonly layers: LayerReader
@@ -117,6 +116,10 @@ export class Contents {
     this.#member = member
     this.#copies = new Copies(member, this.local)
     this.#reader = new Reader(member, this.local)
+    const values = valuesOf(member, { add: this.#add.bind(this), read: this.#readWhole.bind(this) })
+    this.store = values.store
+    this.load = values.load
+    this.hold = values.hold
     const { engine, clock, crypto, address } = member
     this.#shared = new Lazy(() => {
       const closed = signalSource()
@@ -153,21 +156,14 @@ export class Contents {
     return (await (await this.shared)?.current()) ?? 'disks'
   }
 
-  /**
-   * Returns what to put in a row: small bytes as they are, otherwise a reference to a content that is in the shared store,
-   * or synced on this host and on a second one if there is one. It can be repeated after any error.
-   * @param holder - the key of a row; the file is kept while it exists. If it does not exist yet, see `referenceConditions`.
-   * @throws CardumenError `too-large`, `disk-full`, `disk-failed`, `store-failed`, `unreachable`, `cancelled`, and those of the engine.
-   */
-  async store(bytes: Uint8Array, holder: string, signal?: Signal): Promise<StoredValue> {
-    if (bytes.length <= inlineBytesMax) return bytes
-    return referenceToValue(await this.storeFile(bytes, holder, signal), bytes, this.#member.crypto)
+  /** Like `store`, but small values become files too, and none is encrypted. */
+  async storeFile(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference> {
+    checkValueSize(bytes)
+    return await this.#add(bytes, holder, signal)
   }
 
-  /** Like `store`, but small values become files too. */
-  async storeFile(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference> {
+  async #add(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference> {
     const sizeBytes = bytes.length
-    checkValueSize(bytes)
     const { engine, clock } = this.#member
     const referenceRow = (digest: string, isStored: boolean): Operation[] => [
       {
@@ -263,19 +259,14 @@ export class Contents {
     }
   }
 
-  /**
-   * Returns the verified bytes. A file that is missing or damaged here is fetched from another host, and kept.
-   * @throws CardumenError `content-missing`, `disk-failed`, `store-failed`, `cancelled`, `state-damaged`.
-   */
-  async load(value: StoredValue, signal?: Signal): Promise<Uint8Array> {
-    if (value instanceof Uint8Array) return value
-    checkReference(value)
-    return await this.#whole(value, true, signal).finally(() => this.startUpkeep())
+  async #readWhole(reference: ContentReference, signal?: Signal): Promise<Uint8Array> {
+    checkReference(reference)
+    return await this.#whole(reference, true, signal).finally(() => this.startUpkeep())
   }
 
-  /** Like `load`, but returns undefined instead of throwing `content-missing`. */
+  /** Like `load`, but returns the bytes as they are stored, and undefined instead of throwing `content-missing`. */
   find(reference: ContentReference, signal?: Signal): Promise<Uint8Array | undefined> {
-    return this.load(reference, signal).catch(recoverWith(undefined, 'content-missing'))
+    return this.#readWhole(reference, signal).catch(recoverWith(undefined, 'content-missing'))
   }
 
   /**

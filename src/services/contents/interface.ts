@@ -7,8 +7,6 @@
  * The row `content/<digest>/<holder>`, a *reference*, records this. `retained-references.ts` says what may keep it afterwards.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
-import type { Crypto } from '../../platform/crypto.ts'
-import { unmarked } from '../../base/codec/buffer-marks.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
@@ -45,7 +43,7 @@ export interface ContentReference {
   /** SHA-256, in hexadecimal. */
   readonly digest: string
   readonly sizeBytes: number
-  /** Only for a value that contains a Buffer: the digest that it would have with plain bytes. */
+  /** Only for a value that contains a Buffer or is encrypted: the digest that it would have in clear, with plain bytes. */
   readonly unmarkedDigest?: string
 }
 
@@ -168,14 +166,8 @@ export function checkValueSize({ length: sizeBytes }: Uint8Array): void {
   })
 }
 
-/** Completes the reference to an encoded value, so that a repeated start can be compared with it without reading it. */
-export function referenceToValue(
-  reference: ContentReference,
-  bytes: Uint8Array,
-  crypto: Pick<Crypto, 'sha256'>,
-): ContentReference {
-  const plain = unmarked(bytes)
-  return plain === bytes ? reference : { ...reference, unmarkedDigest: crypto.sha256(plain).toHex() }
+export function isReference(value: unknown): value is ContentReference {
+  return typeof (value as Partial<ContentReference> | null | undefined)?.digest === 'string'
 }
 
 export function isSameValue(left: StoredValue, right: StoredValue): boolean {

@@ -1,21 +1,13 @@
 /** The values of runs for a thin client, which has no disk and reaches no host. Large ones are in the system's shared store. */
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { Lazy } from '../../base/lazy.ts'
-import type { Values } from './client.ts'
-import {
-  checkValueSize,
-  type ContentReference,
-  encodeReference,
-  referenceKey,
-  inlineBytesMax,
-  referenceToValue,
-} from './interface.ts'
+import { type ContentReference, encodeReference, referenceKey, inlineBytesMax } from './interface.ts'
 import type { SharedStoreParts } from './shared-store.ts'
+import { type Values, valuesOf } from './stored-values.ts'
 
 export function sharedValues(parts: SharedStoreParts): Values {
   const shared = new Lazy(async () => new (await import('./shared-store.ts')).SharedStore(parts))
   const add = async (bytes: Uint8Array, holder: string): Promise<ContentReference> => {
-    checkValueSize(bytes)
     const rowsOf = ({ digest, sizeBytes }: ContentReference) => {
       const value = encodeReference({ sizeBytes, atMs: parts.clock.wallMs(), isStored: true })
       return { then: [{ kind: 'put', key: referenceKey(digest, holder), value } as const] }
@@ -23,22 +15,19 @@ export function sharedValues(parts: SharedStoreParts): Values {
     const store = await shared.get()
     const target = await store.target()
     const reference = target && (await store.addBytes(target, bytes, { rowsOf }))
-    if (reference !== undefined) return referenceToValue(reference, bytes, parts.crypto)
+    if (reference !== undefined) return reference
     throw new CardumenError(
       'too-large',
       `The system keeps values over ${inlineBytesMax} bytes on its hosts' disks, which a client cannot reach.`,
     )
   }
-  return {
-    store: async (bytes, holder) =>
-      bytes.length <= inlineBytesMax
-        ? bytes
-        : await add(bytes, holder).catch((error: unknown) => {
-            // What is left over has no effect on the caller's work.
-            throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
-          }),
-    async load(value) {
-      if (value instanceof Uint8Array) return value
+  return valuesOf(parts, {
+    add: (bytes, holder) =>
+      add(bytes, holder).catch((error: unknown) => {
+        // What is left over has no effect on the caller's work.
+        throw isCardumenError(error) ? restated(error, { executed: 'no' }) : error
+      }),
+    async read(value) {
       const store = await shared.get()
       const location = await store.locate(value.digest)
       if (location !== undefined) return await store.whole(location)
@@ -47,5 +36,5 @@ export function sharedValues(parts: SharedStoreParts): Values {
         `The content ${value.digest} is not in the shared store, and a client cannot reach the hosts' disks.`,
       )
     },
-  }
+  })
 }

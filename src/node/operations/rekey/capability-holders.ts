@@ -3,7 +3,6 @@
  * its arguments and replays its journal, and a large value is named by its hash, so none of them can be rewritten.
  * Only detached programs get theirs exchanged (`program-capabilities.ts`).
  */
-import { recoverWith } from '../../../base/cardumen-error.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { Capability } from '../../../kernel/capabilities/capability.ts'
 import { identityPrefix } from '../../../kernel/capabilities/identity.ts'
@@ -23,8 +22,10 @@ import { recordPrefix } from '../../../services/naming/file-objects.ts'
 import { Scanner } from '../../../store/scanner.ts'
 import type { ContentReader } from '../../hosts/moving/stored-contents.ts'
 import type { ChangingIdentities } from './identities.ts'
-import { findPrograms, type Programs } from './program-capabilities.ts'
+import { findPrograms, largeValueOf, type Programs } from './program-capabilities.ts'
 import { stagedPages } from '../../../store/staged-rows.ts'
+import { encryptedPrefixes } from '../../../platform/encryption.ts'
+import type { Row } from '../../../store/row-formats.ts'
 
 /** A stopped run still takes messages. */
 const endedStates: readonly RunState[] = ['done', 'failed', 'cancelled']
@@ -66,9 +67,14 @@ export async function findHolders(
   }
 
   const own = [...skipped, identityPrefix, referencePrefix, recordPrefix, runMentionsKey, keyedRunsPrefix]
-  for await (const { key, value } of scanner.keysWith(capabilityNeedles, own))
+  const search = async ({ key, value }: Row): Promise<void> => {
     if (key !== rootKey && !own.some((prefix) => key.startsWith(prefix)) && holds(undefined, value, toUtf8(key)))
       await addRow(key)
+  }
+  for await (const row of scanner.keysWith(capabilityNeedles, own)) await search(row)
+  // The database cannot search these.
+  for (const prefix of engine.encryption === undefined ? [] : encryptedPrefixes)
+    for await (const entries of scanner.pages(prefix)) for (const entry of entries) await search(entry)
   for await (const staged of stagedPages(engine.staging))
     for (const { partition, value } of staged) if (holds(undefined, value)) rows.add(`staged/${partition}`)
 
@@ -87,7 +93,7 @@ export async function findHolders(
     for (const referenceRow of entries.map(decodeReference)) {
       if (referenceRow?.isStored !== true || referenceRow.holder.startsWith(recordPrefix)) continue
       if (!(await holderExists(engine, referenceRow.holder))) continue
-      const bytes = await reader.whole(referenceRow).catch(recoverWith(undefined, 'content-missing'))
+      const bytes = await largeValueOf(engine, reader, referenceRow)
       if (bytes === undefined) unsearched.add(referenceRow.holder)
       else if (holds(parseRowName(referenceRow.holder)?.key, bytes)) await addRow(referenceRow.holder)
     }

@@ -13,12 +13,23 @@ import { reissuedKeyOf, reissuedPrefix } from '../../../services/detached/inspec
 import { foundPages, readableRunsOf } from '../../../services/durable/runs/client.ts'
 import type { ContentReader } from '../../hosts/moving/stored-contents.ts'
 import type { ChangingIdentities } from './identities.ts'
+import type { ContentReference } from '../../../services/contents/interface.ts'
 
 export interface Programs {
   /** The keys of their runs. Ended programs are among them, since they can be retried. */
   readonly runs: ReadonlySet<string>
   /** Each under the key of its `reissued` row. */
   readonly capabilities: ReadonlyMap<string, Capability>
+}
+
+/** Undefined if this host lacks it. */
+export async function largeValueOf(
+  { encryption }: Engine,
+  reader: ContentReader,
+  reference: ContentReference,
+): Promise<Uint8Array | undefined> {
+  const bytes = await reader.whole(reference).catch(recoverWith(undefined, 'content-missing'))
+  return bytes && ((await encryption?.decrypt(bytes)) ?? bytes)
 }
 
 export async function findPrograms(
@@ -32,8 +43,7 @@ export async function findPrograms(
     for (const { key, row } of readableRunsOf(page)) {
       runs.add(key)
       const { input } = row
-      const bytes =
-        input instanceof Uint8Array ? input : await reader.whole(input).catch(recoverWith(undefined, 'content-missing'))
+      const bytes = input instanceof Uint8Array ? input : await largeValueOf(engine, reader, input)
       // A capability as text is one of the program's own arguments or variables, and those are never replaced.
       for (const { capability, isText } of capabilitiesIn(bytes ?? new Uint8Array(0), identities))
         if (!isText) capabilities.set(reissuedKeyOf(capability), capability)

@@ -9,20 +9,18 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../base/chunks.ts'
-import { address, incarnation, memberId } from '../../../base/identifiers.ts'
 import { closedValue, secretsInClosed } from '../../../kernel/capabilities/closed-keys.ts'
 import { identityPrefix } from '../../../kernel/capabilities/identity.ts'
 import { asRead, entriesBelow } from '../../../kernel/engine-rows.ts'
 import { sleep } from '../../../kernel/sleep.ts'
-import { Audit } from '../../../kernel/standard/audit.ts'
 import { hostClock } from '../../../os/host-clock.ts'
-import { personName } from '../../../os/user-name.ts'
 import type { Crypto } from '../../../platform/crypto.ts'
 import { type Engine, type Entry, type Operation, operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { replacementsPrefix, rootKey, rootWrite } from '../../../services/naming/directory/client.ts'
 import { directoryIdentity, rootObject } from '../../../services/naming/directory/interface.ts'
 import { agentRows, authorityKey, memberRows, tokenRows } from '../../hosts/host-rows.ts'
 import { ContentReader } from '../../hosts/moving/stored-contents.ts'
+import { auditWrite } from '../audit-write.ts'
 import { findHolders, type Holders } from './capability-holders.ts'
 import { type ChangingIdentities, type ChangingIdentity, changingIdentities } from './identities.ts'
 import { findPrograms, writesForPrograms } from './program-capabilities.ts'
@@ -119,7 +117,7 @@ export async function rekey(engine: Engine, options: RekeyOptions): Promise<void
   const directory = [...identities.values()].find(({ name }) => name === directoryIdentity)
   await write([
     directory ? rootWrite(directory.change.mint(rootObject).capability) : { kind: 'delete', key: rootKey },
-    auditWrite(engine, closing.revision),
+    auditWrite(engine, 'rekey', closing.revision, { what: 'revoked', name: 'all keys' }),
   ])
 }
 
@@ -134,12 +132,6 @@ function identityWrites(identities: ChangingIdentities, valueOf: (each: Changing
     key: identityPrefix + each.name,
     value: valueOf(each),
   }))
-}
-
-function auditWrite(engine: Engine, life: number): Operation {
-  const self = address(memberId('rekey'), incarnation(life))
-  const audit = new Audit({ engine, clock: hostClock, self, userOf: personName })
-  return audit.operation({ what: 'revoked', who: self, name: 'all keys' })
 }
 
 function overtaken(): CardumenError {

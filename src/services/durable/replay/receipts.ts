@@ -15,6 +15,7 @@ import type { Query, TextRow, Transact } from '../../../platform/sql-libraries.t
 import type { System } from '../../system.ts'
 import { commit, commitColumns, isReplicated, ownQueryOf } from './replicated-commit.ts'
 import { type AttemptFacts, attemptFactsKey, type StepContext, type TransactionStepOptions } from './step.ts'
+import { decrypted } from '../../../platform/encryption.ts'
 
 const table = 'cardumen_steps.receipts'
 const creation = `do $$ begin
@@ -61,6 +62,12 @@ const databases = new WeakMap<object, Known>()
 
 export async function attemptWithReceipt(step: TransactionStep, context: StepContext): Promise<unknown> {
   const facts = Reflect.get(context, attemptFactsKey) as AttemptFacts
+  // On a job thread, this waits for the thread's member.
+  const encryption = facts.origin.isEncrypted
+    ? await Promise.resolve(context.system.internals.member.engine.encryption)
+    : undefined
+  const decode = async (stored: Uint8Array): Promise<unknown> =>
+    facts.decode(await decrypted(encryption, stored, `The receipt of the ${facts.label}`))
   const { systemId, startedAtMs, startId = '', fence } = facts.origin
   // A run's key may be used again, so the step's key is not enough.
   const id = sha256(toUtf8(`${systemId} ${startedAtMs} ${startId} ${context.key}`)).toHex()
@@ -77,11 +84,12 @@ export async function attemptWithReceipt(step: TransactionStep, context: StepCon
       const claim = await claimReceipt(query, receipt, step.timeoutMs)
       if (typeof claim['id'] !== 'string') {
         const found = await resultOf(query, id)
-        if (found !== undefined) return { result: facts.decode(found), row: claim }
+        if (found !== undefined) return { result: await decode(found), row: claim }
         throw new CardumenError('lease-lost', `The ${facts.label} has been attempted by a later owner of its run.`)
       }
       const returned = await step.body(transaction, context)
-      const stored = await storeResult(query, claim, facts.encode(returned))
+      const bytes = facts.encode(returned)
+      const stored = await storeResult(query, claim, encryption?.encrypt(bytes) ?? bytes)
       if (stored === undefined)
         throw new CardumenError('transaction-refused', `The body of ${facts.label} has ended its transaction itself.`, {
           executed: 'unknown',
@@ -93,12 +101,12 @@ export async function attemptWithReceipt(step: TransactionStep, context: StepCon
     if (isConfirmed) return result
     throw new CardumenError('database-failed', `No synchronous standby has confirmed the commit of the ${facts.label}.`)
   } catch (error) {
-    return await settle(step, receipt, facts, context.signal, error)
+    return await decode(await settle(step, receipt, facts, context.signal, error))
   }
 }
 
 /**
- * Finds out after an error whether this attempt or an earlier one has committed after all, and returns that result.
+ * Finds out after an error whether this attempt or an earlier one has committed after all, and returns the stored result.
  * Otherwise it throws `error`, and none of those attempts can commit any more.
  *
  * Locking the receipt writes to the database's log, so a standby that has this commit has the earlier commits too.
@@ -109,7 +117,7 @@ async function settle(
   facts: AttemptFacts,
   signal: Signal,
   error: unknown,
-): Promise<unknown> {
+): Promise<Uint8Array> {
   const [id] = receipt
   let found: Uint8Array | undefined
   let failures = 0
@@ -147,7 +155,7 @@ async function settle(
     )
   }
   if (found === undefined) throw error
-  return facts.decode(found)
+  return found
 }
 
 /** Returns the columns of `commitColumns` and `identity`, and an `id` if this attempt may write the receipt. */

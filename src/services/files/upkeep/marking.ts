@@ -35,6 +35,7 @@ import { ObjectMarks } from './object-marks.ts'
 import { notePlain, plainPrefix, withoutPlain } from './plain-values.ts'
 import { currentRevision } from './rows.ts'
 import { Scanner } from '../../../store/scanner.ts'
+import { beginsWith, hasUserValues, isEncrypted, mentioningStart } from '../../../platform/encryption.ts'
 
 /** Version, port and object of a capability. */
 const mentionBytes = objectStart + 16
@@ -283,7 +284,7 @@ export class Marking {
     let isPlain = true
     try {
       let tail: Uint8Array = new Uint8Array(0)
-      for await (const piece of this.#parts.contents.read(referenceRow, { signal: this.#signal })) {
+      for await (const piece of this.#piecesOf(referenceRow)) {
         const bytes = concatBytes([tail, piece])
         if (this.#onBytes(bytes, named)) isPlain = false
         tail = bytes.slice(1 - mentionCharacters)
@@ -298,6 +299,20 @@ export class Marking {
     }
     if (isPlain && this.#takesNotes) await notePlain(this.#parts.member.engine, key)
     return true
+  }
+
+  /** An encrypted value can only be read whole. Its beginning tells whether that is worth it. */
+  async *#piecesOf(referenceRow: ReferenceRow): AsyncGenerator<Uint8Array> {
+    const { member, contents } = this.#parts
+    let mayBeEncrypted = member.engine.encryption !== undefined && hasUserValues(referenceRow.holder)
+    for await (const piece of contents.read(referenceRow, { signal: this.#signal })) {
+      if (mayBeEncrypted && isEncrypted(piece)) {
+        if (beginsWith(piece, mentioningStart)) yield await contents.load(referenceRow, this.#signal)
+        return
+      }
+      mayBeEncrypted = false
+      yield piece
+    }
   }
 
   async #referenceAt(key: string): Promise<ReferenceRow | undefined> {

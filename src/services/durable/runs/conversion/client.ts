@@ -18,6 +18,7 @@ import { deletionOf, type Move, movesOfParts, movesOfRemainingRuns, movesOfRuns,
 import { adoptShares } from './stranded-shares.ts'
 
 export type { ConversionProgress } from './fence.ts'
+export { wholePutOf } from './row-moves.ts'
 
 const pageRowsMin = 32
 const pageRowsMax = 1_024

@@ -5,8 +5,7 @@ import { decodeFields, type Row } from '../../../../store/row-formats.ts'
 import { encodePage } from '../state/journal-page.ts'
 import { pagePartOf } from '../state/run-parts.ts'
 import { hasRecords, isJournalPart, journalEndOf, type RunRow } from '../state/rows.ts'
-
-const pageName = /^journal\/\d{8}$/
+import { pageName } from '../../../../platform/step-summaries.ts'
 
 export function convertedPart(name: string, row: Row): PartWrite {
   return { name, value: (pageName.test(name) ? attempt(() => withSummary(row)) : undefined) ?? row.value }

@@ -14,6 +14,7 @@ import {
   parseRowName,
   type PartWrite,
   rowNameOf,
+  type RunEntry,
   type RunPut,
   type RunWrite,
 } from '../../../../platform/run-store.ts'
@@ -57,7 +58,7 @@ export async function movesOfRuns(
     const earlier = earlierRowOf(stored)
     if (earlier.kind === 'run') runs.push({ ...earlier.run, stored })
     else if (earlier.kind === 'segment') moves.push(unpackingOf(stored, earlier.jobs))
-    else if (earlier.kind !== 'pointer') moves.push(moveOfCarried(stored))
+    else if (earlier.kind !== 'pointer') moves.push(await moveOfCarried(engine, stored))
   }
   const keepers = await slotKeepersAmong(engine, runs)
   for (const { key, row, stored } of runs) {
@@ -74,7 +75,7 @@ export function movesOfRemainingRuns(engine: Engine, rows: readonly Row[]): Prom
   const moves = rows.map(async (stored) => {
     const earlier = earlierRowOf(stored)
     const isDangling = earlier.kind === 'pointer' && (await engine.runs.read([earlier.segment])).length === 0
-    return isDangling ? deletionOf(stored) : moveOfCarried(stored)
+    return isDangling ? deletionOf(stored) : await moveOfCarried(engine, stored)
   })
   return Promise.all(moves)
 }
@@ -132,13 +133,25 @@ function unpackingOf(segment: Row, jobs: readonly EarlierRun[]): Move {
   }
 }
 
-/** A put cannot restore a claim, so what the claim has changed becomes part of the details, and a claim ahead ends. */
-function moveOfCarried(stored: Row): Move {
-  const carried = carriedRunOf(stored)
-  const entry = carried?.claim && { ...carried, key: stored.key.slice(runPrefix.length), version: 0 }
-  const run = entry && readableRunOf(entry)
-  if (entry === undefined || run === undefined) return moveOfRun(stored, carried)
-  return moveOfRun(stored, putOf(run.isAhead ? asCutOff(afterLostClaimAhead(run, writtenRowOf(entry))) : run.row))
+async function moveOfCarried({ encryption }: Engine, stored: Row): Promise<Move> {
+  let carried = carriedRunOf(stored)
+  if (carried?.claim !== undefined && encryption !== undefined)
+    carried = {
+      ...carried,
+      input: await encryption.decrypt(carried.input),
+      details: await encryption.decrypt(carried.details),
+    }
+  return moveOfRun(stored, carried && wholePutOf({ ...carried, key: stored.key.slice(runPrefix.length), version: 0 }))
+}
+
+/**
+ * The put that writes a run again, whose owner is gone. A put cannot restore a claim, so what the claim has changed becomes
+ * part of the details, and a claim ahead ends.
+ */
+export function wholePutOf(entry: RunEntry): RunPut {
+  const run = entry.claim && readableRunOf(entry)
+  if (run === undefined) return { facts: entry.facts, details: entry.details, input: entry.input }
+  return putOf(run.isAhead ? asCutOff(afterLostClaimAhead(run, writtenRowOf(entry))) : run.row)
 }
 
 /** Without a put that the store accepts, the run is set aside with its bytes. */

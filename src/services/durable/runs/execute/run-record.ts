@@ -204,7 +204,8 @@ export class RunRecord {
 
   get origin(): RunOrigin {
     const { startedAtMs, startId } = this.#row
-    return { systemId: this.context.engine.systemId, startedAtMs, startId, fence: this.#version }
+    const { systemId, encryption } = this.context.engine
+    return { systemId, startedAtMs, startId, fence: this.#version, isEncrypted: encryption !== undefined }
   }
 
   /** The run's input, if that is all of its history and needs no read. It takes the place of `history`. */

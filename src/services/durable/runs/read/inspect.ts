@@ -86,6 +86,7 @@ export {
   recordMove,
   runsOfModule,
 } from '../code/module-moves.ts'
+import { failureOf } from '../state/run-facts.ts'
 export { countRuns, failedRuns, failingRuns, type RunCounts, stuckRuns, totalOf } from './run-survey.ts'
 export { allOwedUndos } from '../undos/owed-undos.ts'
 export { findRunDeadlocks, type RunCycle, type RunDeadlocks } from './deadlocks.ts'
@@ -353,7 +354,7 @@ export async function listedRunOf(
   const retrying = isPausing ? await retryingOf(engine, run) : undefined
   return {
     summary: {
-      ...summaryOf(run, undefined, facts.failure),
+      ...summaryOf(run, undefined, failureOf(run.row)),
       ...(await queueFieldOf(engine, run.row)),
       ...(retrying && { retrying }),
     },

@@ -196,7 +196,8 @@ function flagOf(row: RunRow): RunFacts['flag'] {
   return (trigger !== undefined && hasEnded(state)) || mayStayForParent(row) ? 'triggered' : undefined
 }
 
-function failureOf({ state, failures }: RunRow): string | undefined {
+/** The line of the run's latest error. */
+export function failureOf({ state, failures }: RunRow): string | undefined {
   if (state.kind === 'failed') return failureTextOf(state.value)
   if (state.kind === 'stopped') return shortLine(state.message)
   return hasEnded(state) ? undefined : failures?.latest?.at(-1)?.failure

@@ -12,7 +12,7 @@ import { attempt } from '../../../../base/thrown.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { PartWrite, RunPart } from '../../../../platform/run-store.ts'
 import { decodeRow } from '../../../../store/row-formats.ts'
-import type { ContentReference } from '../../../contents/interface.ts'
+import { isReference } from '../../../contents/interface.ts'
 import type { Values } from '../../../contents/client.ts'
 import { commitBytesMax } from '../decide/owner-decisions.ts'
 import {
@@ -129,10 +129,7 @@ async function writeCopy(
   if (reserved?.row.isBeingRemoved !== true) return undefined
   const ifVersion = reserved.version
   const hold = async (values: readonly unknown[]): Promise<void> => {
-    for (const value of values.filter(isReference)) {
-      const bytes = await contents.load(value).catch(recoverWith(undefined, 'content-missing'))
-      if (bytes !== undefined) await contents.store(bytes, holderKeyOf(key))
-    }
+    for (const value of values.filter(isReference)) await contents.hold(value, holderKeyOf(key))
   }
   const writes = differencesOf(await partsBelow(engine, key, ''), parts)
   const commits = chunksBySize(writes, ({ value }) => value?.length ?? 0, commitBytesMax).flatMap((some) =>
@@ -167,8 +164,4 @@ function valuesIn(key: string, { name, value }: PartWrite): unknown[] {
   const items = [attempt(() => decodeRow(rowOfPart(key, { name, value })))].flat()
   const spares = items.flatMap((item) => (item as { readonly spares?: unknown } | undefined)?.spares ?? [])
   return [...items, ...spares].map((item) => (item as { readonly value?: unknown } | undefined)?.value)
-}
-
-function isReference(value: unknown): value is ContentReference {
-  return typeof (value as Partial<ContentReference> | undefined)?.digest === 'string'
 }

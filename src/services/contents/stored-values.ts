@@ -1,0 +1,62 @@
+/**
+ * Turns the values of rows into what the rows contain, and back. A small value stays in its row. A large one becomes a content,
+ * which is encrypted if its row is. Members and thin clients differ only in how they reach contents.
+ */
+import { recoverWith } from '../../base/cardumen-error.ts'
+import { unmarked } from '../../base/codec/buffer-marks.ts'
+import type { Signal } from '../../base/signal.ts'
+import type { Crypto } from '../../platform/crypto.ts'
+import { decrypted, hasUserValues } from '../../platform/encryption.ts'
+import type { Engine } from '../../platform/engine.ts'
+import { checkValueSize, type ContentReference, inlineBytesMax, type StoredValue } from './interface.ts'
+
+export interface Values {
+  /**
+   * Returns what to put in a row: small bytes as they are, otherwise a reference to a content that is in the shared store,
+   * or synced on this host and on a second one if there is one. It can be repeated after any error.
+   * @param holder - the key of a row; the content is kept while it exists. If it does not exist yet, see `referenceConditions`.
+   * @throws CardumenError `too-large`, `disk-full`, `disk-failed`, `store-failed`, `unreachable`, `cancelled`, and those of the engine.
+   */
+  store(this: void, bytes: Uint8Array, holder: string, signal?: Signal): Promise<StoredValue>
+  /**
+   * Returns the verified bytes. A content that is missing or damaged here is fetched from another host, and kept.
+   * @throws CardumenError `content-missing`, `disk-failed`, `store-failed`, `cancelled`, `state-damaged`.
+   */
+  load(this: void, value: StoredValue, signal?: Signal): Promise<Uint8Array>
+  /** Keeps a content for a further holder, unless it is lost. Storing its value again could give another reference. */
+  hold(this: void, reference: ContentReference, holder: string): Promise<void>
+}
+
+/** How a process reaches the bytes of contents, as they are stored. */
+export interface ContentAccess {
+  add(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference>
+  read(reference: ContentReference, signal?: Signal): Promise<Uint8Array>
+}
+
+interface ValuesParts {
+  readonly engine: Pick<Engine, 'encryption'>
+  readonly crypto: Pick<Crypto, 'sha256'>
+}
+
+export function valuesOf({ engine: { encryption }, crypto }: ValuesParts, contents: ContentAccess): Values {
+  return {
+    async store(bytes, holder, signal) {
+      if (bytes.length <= inlineBytesMax) return bytes
+      checkValueSize(bytes)
+      const isEncrypting = encryption !== undefined && hasUserValues(holder)
+      const stored = isEncrypting ? encryption.encryptLarge(bytes, crypto.sha256(bytes)) : bytes
+      const reference = await contents.add(stored, holder, signal)
+      // With this digest, a repeated start can be compared with the value without reading it.
+      const plain = unmarked(bytes)
+      return plain === stored ? reference : { ...reference, unmarkedDigest: crypto.sha256(plain).toHex() }
+    },
+    async load(value, signal) {
+      if (value instanceof Uint8Array) return value
+      return await decrypted(encryption, await contents.read(value, signal), `The content ${value.digest}`)
+    },
+    async hold(reference, holder) {
+      const bytes = await contents.read(reference).catch(recoverWith(undefined, 'content-missing'))
+      if (bytes !== undefined) await contents.add(bytes, holder)
+    },
+  }
+}
