@@ -79,6 +79,8 @@ export interface Staging {
   extent(upTo: number): Promise<{ readonly count: number; readonly last: number }>
   /** The position of the last committed row, or 0. It costs one look into an index. */
   lastPosition(): Promise<number>
+  /** Gives rows other values, and keeps their positions. It skips the rows that are gone. */
+  rewrite(rows: readonly StagedRow[]): Promise<void>
   remove(ids: readonly string[]): Promise<void>
   count(): Promise<number>
   /** While there are rows and the engine object has a watch, the listener is called at least every few seconds. */

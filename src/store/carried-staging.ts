@@ -1,7 +1,8 @@
 /** The staged rows that a migration or a restore has carried into an engine without a `Staging` of its own. */
+import { concatBytes } from '../base/bytes.ts'
 import { CardumenError } from '../base/cardumen-error.ts'
 import { fromUtf8Lenient } from '../base/text.ts'
-import { pagesOf } from '../kernel/engine-rows.ts'
+import { asRead, entriesOf, pagesOf } from '../kernel/engine-rows.ts'
 import { type Engine, type Entry, operationsPerTransactionMax } from '../platform/engine.ts'
 import { carriedPrefix, type CommittedRow, isFullPage, positionMax, type Staging } from '../platform/staging.ts'
 
@@ -39,6 +40,16 @@ export function carriedStaging(engine: Engine): Staging {
           if (isFullPage({ rowsPerRead }, rows)) return rows
         }
       return rows
+    },
+    async rewrite(rows) {
+      const values = new Map(rows.map(({ id, value }) => [id, engine.encryption?.encrypt(value) ?? value]))
+      for await (const entry of entriesOf(engine, carriedPrefix)) {
+        const { key, value: stored } = entry
+        const next = values.get(rowOf(entry).id)
+        if (next === undefined) continue
+        const value = concatBytes([stored.subarray(0, stored.indexOf(0) + 1), next])
+        await engine.transact({ conditions: [asRead(key, entry)], then: [{ kind: 'put', key, value }] })
+      }
     },
     async remove(ids) {
       const left = new Set(ids)

@@ -516,6 +516,7 @@ const table = {
   // Bytes
   segment: {
     ...unowned,
+    staysReadable: true,
     async plant({ system, key, value }) {
       const segment = await system.segments.create(`/memory/${key}`, { sizeBytes: value.length })
       await segment.write(0, Buffer.from(value))

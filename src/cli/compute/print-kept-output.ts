@@ -74,10 +74,11 @@ function isAnswerable({ name, program, sweep }: Detached, { since, step, redact,
 
 /** A colleague does not get the variables that the program has printed. */
 async function readerFor(system: System, { program }: Detached): Promise<Reader> {
-  if (!isColleague(personOf(program))) return (segment) => bytesOf(system.files, segment)
+  if (!isColleague(personOf(program)))
+    return (segment) => bytesOf(system.internals.member.engine, system.files, segment)
   const hidden = await hiddenInLogOf(system, program)
   return async (segment) => {
-    const bytes = await bytesOf(system.files, segment)
+    const bytes = await bytesOf(system.internals.member.engine, system.files, segment)
     const text = new TextDecoder().decode(bytes)
     const shown = hidden.inText(text)
     return shown === text ? bytes : Buffer.from(shown)

@@ -89,7 +89,6 @@ async function encrypt(options: Options, key: string): Promise<void> {
     onProgress: progressNotes(),
   })
   await report(options, ring, `Encrypted ${countsText(encrypted)}.`, encrypted)
-  if (encrypted.hasStagedCalls) note('Calls that are still staged stay in clear until a worker applies them.')
   if (encrypted.unreachable.length > 0)
     throw new CardumenError(
       'content-missing',

@@ -5225,6 +5225,21 @@ begin set local search_path = pg_catalog, pg_temp;
   end;
 end $$;
 
+-- Like "transfer_clear", this lets every client find its history lost. It removes nothing.
+create procedure @.end_clients() language plpgsql as $$
+begin set local search_path = pg_catalog, pg_temp;
+  declare
+    head bigint;
+  begin
+    call @.begin_write();
+    head := (select @.turn(id, 0) from @.system) + 1;
+    perform @.raise_versions(0);
+    insert into @.commits (revision, seq) values (head, head);
+    insert into @.gaps values (0, head);
+    commit; set local search_path = pg_catalog, pg_temp;
+  end;
+end $$;
+
 create procedure @.transfer_add(
   expected text, revisions bigint[], created_revisions bigint[], keys bytea[], long_keys bytea[], contents bytea[],
   inout is_ours bool default null

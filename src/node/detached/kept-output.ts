@@ -23,6 +23,7 @@ import { isOutage } from '../../services/mount/client.ts'
 import { retryCall } from '../../store/retry.ts'
 import { decodeRow, encodeRow } from '../../store/row-formats.ts'
 import { type OutputTarget, storeAfterMs, unstoredBytesMax } from './output-file.ts'
+import { decrypted } from '../../platform/encryption.ts'
 
 const outputPrefix = 'program-output/'
 const inlineBytesMax = 4_096
@@ -31,7 +32,7 @@ const firstPauseMs = 500
 
 export type StreamName = 'stdout' | 'stderr'
 type Run = PollRequest['run']
-type Segment = { readonly bytes: Uint8Array } | { readonly file: Capability }
+type Segment = { readonly bytes: Uint8Array } | { readonly file: Capability; readonly isEncrypted?: true }
 
 /** One row. `key` continues a listing. */
 export type OutputRow = { readonly key: string } & Partial<Record<StreamName, Segment>>
@@ -115,7 +116,9 @@ export class KeptOutput {
     const bytes = new Uint8Array(Buffer.concat(chunks))
     if (bytes.length === 0) return undefined
     if (bytes.length <= inlineBytesMax) return { bytes }
-    return { file: (await this.#persist(() => this.#target.files.create(bytes, { temporary: true }))).capability }
+    const encrypted = this.#engine.encryption?.encryptLarge(bytes, hash('sha256', bytes, 'buffer'))
+    const { capability } = await this.#persist(() => this.#target.files.create(encrypted ?? bytes, { temporary: true }))
+    return { file: capability, ...(encrypted && { isEncrypted: true }) }
   }
 
   #persist<Result>(work: () => Promise<Result>): Promise<Result> {
@@ -138,8 +141,10 @@ export async function* outputRowsOf(engine: Engine, start: PrintedStart, after?:
     for (const entry of entries) yield { ...decodeRow(entry), key: entry.key }
 }
 
-export async function bytesOf(files: Files, segment: Segment): Promise<Uint8Array> {
-  return 'bytes' in segment ? segment.bytes : await files.read(segment.file)
+export async function bytesOf({ encryption }: Engine, files: Files, segment: Segment): Promise<Uint8Array> {
+  if ('bytes' in segment) return segment.bytes
+  const bytes = await files.read(segment.file)
+  return segment.isEncrypted ? await decrypted(encryption, bytes, 'The output of the program') : bytes
 }
 
 /** Deletes the rows of runs that are gone. The collection of files then frees the large outputs. */

@@ -94,6 +94,7 @@ function encryptedStaging(staging: Staging, ring: KeyRing): Staging {
   return viewOf(() => staging, {
     addIn: (transaction, row) => staging.addIn(transaction, encrypted(row)),
     add: (row) => staging.add(encrypted(row)),
+    rewrite: (rows) => staging.rewrite(rows.map(encrypted)),
     read: async (among) => await ring.decryptAll(await staging.read(among), clearRows),
   })
 }

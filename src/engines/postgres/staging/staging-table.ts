@@ -206,6 +206,13 @@ export class StagingTable implements Staging {
     return Number((await this.#read<{ last: string | null }>(sql, [this.floor.position]))[0]?.last ?? 0)
   }
 
+  async rewrite(rows: readonly StagedRow[]): Promise<void> {
+    await this.#database.query(
+      'update @.staged set value = given.value from unnest($1::text[], $2::bytea[]) given(id, value) where staged.id = given.id',
+      [rows.map(({ id }) => id), rows.map(({ value }) => bufferOf(value))],
+    )
+  }
+
   /**
    * Waits for rows that another process is removing. All processes lock rows in the same order, which avoids deadlocks.
    */

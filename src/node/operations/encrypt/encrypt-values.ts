@@ -19,6 +19,8 @@ import { copiesWithNewDataKey, type RingRow, ringRowOf, userKeyOf, writeRing } f
 import { auditWrite } from '../audit-write.ts'
 import { checkStopped } from '../rekey/rekey.ts'
 import { LargeValues } from './large-values.ts'
+import { carriedStaging } from '../../../store/carried-staging.ts'
+import { stagedPages } from '../../../store/staged-rows.ts'
 
 /** Writes that wait together share a commit. */
 const writesAtOnce = 128
@@ -29,8 +31,6 @@ export type EncryptedCounts = Record<'runs' | 'parts' | 'rows' | 'largeValues', 
 export interface EncryptedValues extends EncryptedCounts {
   /** The rows whose large values are still clear, because only other hosts have them. */
   readonly unreachable: readonly string[]
-  /** Some staged calls could not be applied, and are still clear. */
-  readonly hasStagedCalls: boolean
 }
 
 interface EncryptingOptions {
@@ -63,7 +63,9 @@ export async function encryptValues(
   const { engine } = wiring.member
   const ring = (await engine.get(keyRingKey)) as Entry
   // A staged call that was applied later could copy a reference to a clear content.
-  const hasStagedCalls = !(await wiring.applyStaged())
+  await wiring.applyStaged()
+  const staging = engine.staging ?? carriedStaging(engine)
+  for await (const waiting of stagedPages(staging)) await staging.rewrite(waiting)
   const large = new LargeValues(wiring, options.signal)
   const rewriting = new Rewriting(wiring, large, options)
   await large.storeEncrypted(() => rewriting.count('largeValues'))
@@ -77,7 +79,7 @@ export async function encryptValues(
     name: `encryption key ${engine.encryption?.keyName}`,
   })
   if (!(await writeRing(engine, ring, row, [audit]))) throw overtaken()
-  return { ring: row, ...rewriting.counts, unreachable, hasStagedCalls }
+  return { ring: row, ...rewriting.counts, unreachable }
 }
 
 class Rewriting {
