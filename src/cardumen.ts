@@ -32,7 +32,7 @@ export { type AuditReader, type RevokeOptions, System } from './services/system.
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal } from './os/workers/current-job.ts'
-export type { Redact, RedactedPlace } from './base/redaction.ts'
+export type { Redact, RedactContext } from './base/redaction.ts'
 export type { ExecutionState, Middleware, WrappedStep } from './services/durable/replay/middleware.ts'
 export { step } from './node/jobs/imported-step.ts'
 export { exitOnSignal } from './node/local/exit-on-signal.ts'

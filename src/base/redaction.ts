@@ -12,14 +12,14 @@ import { redacted } from './safe-text.ts'
 import { asError, attempt, isError, isThenable } from './thrown.ts'
 
 /** Where a text that `redact` gets comes from. */
-export interface RedactedPlace {
+export interface RedactContext {
   readonly kind: 'error' | 'line'
   /** For an error: `message`, `stack`, or the name of the nearest field, at any depth. Undefined for a line. */
   readonly field: string | undefined
 }
 
 /** Returns the text to keep in place of a printed line, or of a text or a number in an error. */
-export type Redact = (text: string, place: RedactedPlace) => string
+export type Redact = (text: string, context: RedactContext) => string
 
 const usual = new HiddenFields()
 /** Programs and Cardumen tell errors apart by these, so no hook gets them. */
@@ -119,11 +119,11 @@ export class Redaction {
   }
 
   /** If the hook fails, nothing of the text is kept. Its own error is dropped too, since that may quote the text. */
-  #changed(text: string, place: RedactedPlace): string {
+  #changed(text: string, context: RedactContext): string {
     const hook = this.#hook
     if (hook === undefined) return text
     try {
-      const changed: unknown = hook(text, place)
+      const changed: unknown = hook(text, context)
       if (typeof changed === 'string') return changed
       if (isThenable(changed)) changed.then(undefined, () => undefined)
       return '[hidden, since redact did not return a string]'

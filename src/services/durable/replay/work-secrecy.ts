@@ -15,5 +15,5 @@ export function secrecyOf(options: {
 }): Secrecy {
   const { redact, logs } = options
   // A replay calls the hook less often, so the times and random values that it reads must not be those of the run.
-  return { redaction: redact && new Redaction((text, place) => outsideSteps(() => redact(text, place))), logs }
+  return { redaction: redact && new Redaction((text, context) => outsideSteps(() => redact(text, context))), logs }
 }
