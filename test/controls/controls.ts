@@ -1,5 +1,6 @@
 /** The driver of each control. */
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import { discardWork } from '../../src/services/discard.ts'
 import { pauseWork, resumeWork } from '../../src/services/members/work-pause.ts'
 import { untilTime } from './run-kinds.ts'
@@ -18,6 +19,8 @@ export interface Scene {
 export interface ControlDriver {
   /** Its forms, of which a play uses one. */
   readonly ways?: readonly string[]
+  /** Called before the first worker starts. */
+  setUp?(scene: Scene): Promise<void>
   /** Called at the moment, before any control of the play. */
   prepare?(scene: Scene): Promise<void>
   apply(scene: Scene): Promise<void>
@@ -31,10 +34,17 @@ export interface ControlDriver {
 export const firstRelease = '1'
 export const noWorker = /\bno (?:live )?(?:worker|member|consumer|daemon|host|code|process|other has taken)/i
 
+const oldKey = hash('sha256', 'old', 'base64')
+const newKey = hash('sha256', 'new', 'base64')
+
 const absent = (method: string): never => assert.fail(`The driver of this kind lacks "${method}".`)
 
 async function stopWorkers({ site }: Scene, how: Stop = 'close'): Promise<void> {
   for (const release of [...site.releases]) await site.stopWorkers(release, how)
+}
+
+function useKeys({ site }: Scene, ...keys: readonly string[]): Promise<void> {
+  return site.useKeys?.(keys) ?? assert.fail('This site has no encryption.')
 }
 
 export const controlDrivers: Readonly<Record<Control, ControlDriver>> = {
@@ -68,6 +78,13 @@ export const controlDrivers: Readonly<Record<Control, ControlDriver>> = {
   'delete and empty': {
     ways: ['empty', 'remove'],
     apply: (scene) => scene.each((piece) => piece.remove?.(scene.way) ?? absent('remove')),
+  },
+  /** It waits for cleanups, which need a worker. */
+  erase: {
+    async apply(scene) {
+      if (scene.site.releases.size === 0) await scene.startWorkers(firstRelease)
+      await scene.each((piece) => piece.erase?.() ?? absent('erase'))
+    },
   },
   'queue pause': {
     apply: (scene) => scene.each((piece) => piece.setPaused?.(true) ?? absent('setPaused')),
@@ -114,6 +131,21 @@ export const controlDrivers: Readonly<Record<Control, ControlDriver>> = {
     async apply(scene) {
       await stopWorkers(scene)
       await scene.site.rekey()
+    },
+  },
+  /** The workers have the keys from their start, and go on during the command. Later processes have only the new key. */
+  encrypt: {
+    ways: ['conversion', 'rotation'],
+    async setUp(scene) {
+      const earlier = scene.way === 'rotation' ? [oldKey] : []
+      await useKeys(scene, ...earlier)
+      // A site may have created its system already, without a key.
+      if (earlier.length > 0) await scene.site.command?.('encrypt')
+      await useKeys(scene, newKey, ...earlier)
+    },
+    async apply(scene) {
+      await scene.site.command?.('encrypt')
+      await useKeys(scene, newKey)
     },
   },
   'rollout and rollback': {

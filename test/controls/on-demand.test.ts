@@ -5,7 +5,7 @@ import { isThorough, slow } from '../support/effort.ts'
 import { isOfDaemon } from './kinds.ts'
 import { OnDemandSite } from './on-demand-site.ts'
 import { play, type Script, titleOf } from './play.ts'
-import { drawn, forEachKind, pairScripts, singleScripts } from './scripts.ts'
+import { drawn, forEachKind, needsNoKeys, pairScripts, singleScripts } from './scripts.ts'
 import { simulated } from './simulated-site.ts'
 import type { Control } from './table.ts'
 
@@ -26,6 +26,6 @@ for (const [title, scripts, thorough] of [
   ['two controls with workers on demand', pairScripts, 300],
 ] as const)
   describe(title, slow, () => {
-    for (const script of drawn(forEachKind(scripts).filter(isPlayed), count(thorough), seed))
+    for (const script of drawn(forEachKind(scripts.filter(needsNoKeys)).filter(isPlayed), count(thorough), seed))
       it(titleOf(script), () => simulated((site) => play(site, script), OnDemandSite))
   })

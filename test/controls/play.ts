@@ -70,6 +70,7 @@ class Play {
   async run(): Promise<ReadonlyMap<Kind, unknown>> {
     const site = this.#site
     const { kinds, moves } = this.#script
+    for (const move of moves) await controlDrivers[move.control].setUp?.(this.#sceneOf(move))
     await site.startWorkers(firstRelease, this.#deadlineMs)
     const begin = (kind: Kind) => this.#begin(kind).catch((error: unknown) => this.#failures.set(kind, error))
     const fitting = kinds.filter((kind) => kindDrivers[kind].fits?.(site) ?? true)
@@ -207,8 +208,8 @@ class Play {
   async #checkProblems(): Promise<void> {
     if (this.#failures.size > 0) return
     const found = await this.#site.problems()
-    // A discard also gives up what an earlier control has left owed.
-    const owing = this.#has('discard') ? [] : this.#subjects
+    // A discard or an erasure also gives up what an earlier control has left owed.
+    const owing = this.#has('discard') || this.#has('erase') ? [] : this.#subjects
     const due = owing.flatMap(({ effects }) => effects.flatMap(({ outcome }) => outcome.problem ?? []))
     const unexpected = found.filter(({ kind }) => !expectedProblems.includes(kind) && !due.includes(kind))
     assert.deepEqual(unexpected, [], `Check 3: status reports what has passed: ${oneLine(unexpected)}`)

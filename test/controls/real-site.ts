@@ -113,6 +113,9 @@ class RealSite implements Site, AsyncDisposable {
   /** The address of the system on PostgreSQL. */
   engine: string | undefined
   #backedUpEngine: string | undefined
+  /** The value of `CARDUMEN_ENCRYPTION_KEY`. */
+  #keys: string | undefined
+  #backedUpKeys: string | undefined
 
   /** @param database - the URL of the application's database, if the system is in it. */
   constructor(migrate: () => Promise<void>, database?: string) {
@@ -124,7 +127,13 @@ class RealSite implements Site, AsyncDisposable {
   }
 
   async on<Result>(act: (system: System) => Promise<Result>): Promise<Result> {
-    this.#operator ??= join({ home: this.home, engine: this.engine, name: 'operator', logger: quiet })
+    this.#operator ??= join({
+      home: this.home,
+      engine: this.engine,
+      name: 'operator',
+      logger: quiet,
+      ...(this.#keys && { encryptionKey: this.#keys }),
+    })
     const system = await this.#operator
     this.#stateFolder = system.stateFolder
     return await act(system)
@@ -189,10 +198,13 @@ class RealSite implements Site, AsyncDisposable {
   async backUp(): Promise<void> {
     await this.command('backup', this.#backupFile)
     this.#backedUpEngine = this.engine
+    this.#backedUpKeys = this.#keys
   }
 
   restore(): Promise<void> {
     return this.#whileStopped(async () => {
+      // A backup needs the keys of its time.
+      this.#keys = this.#backedUpKeys
       await this.command('restore', this.#backupFile)
       // A backup from before a migration is a copy in the new schema.
       if (this.engine !== this.#backedUpEngine) await this.command('database', '--confirm')
@@ -205,6 +217,13 @@ class RealSite implements Site, AsyncDisposable {
 
   rekey(): Promise<void> {
     return this.#whileStopped(() => this.command('rekey', '--yes'))
+  }
+
+  async useKeys(keys: readonly string[]): Promise<void> {
+    await (await this.#operator)?.close()
+    this.#operator = undefined
+    this.#keys = keys.join() || undefined
+    await this.on(() => Promise.resolve())
   }
 
   async problems(): Promise<readonly Problem[]> {
@@ -335,6 +354,7 @@ class RealSite implements Site, AsyncDisposable {
     return {
       CARDUMEN_HOME: this.home,
       CARDUMEN_RELEASE: release,
+      CARDUMEN_ENCRYPTION_KEY: this.#keys,
       // The submitter of the programs, whose names belong to her.
       CARDUMEN_PERSON: 'ana',
       CARDUMEN_GRACE_MS: String(2 * closeMs),

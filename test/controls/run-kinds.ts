@@ -23,6 +23,7 @@ interface RunForm {
   readonly parent?: string
   readonly stateOf?: (run: RunDescription) => Facts['state']
   readonly isWatched?: true
+  readonly isShared?: boolean
 }
 
 const stateOfRun = ({ state }: RunSummary): Facts['state'] => {
@@ -96,6 +97,13 @@ function runPiece(site: Site, { id, moment, deadlineMs }: Terms, form: RunForm):
         assert.ok(deleted > 0 || kept.some((each) => each.key === key), 'The deletion has not said what it keeps.')
         if (way === 'empty') await system.queue(queueOf(id)).empty()
         else await system.queue(queueOf(id)).remove(key)
+      }),
+    erase: () =>
+      site.on(async (system) => {
+        const key = await keyIn(system)
+        await (system.runs as unknown as { erase(filter: object): Promise<unknown> }).erase({ tag: id })
+        for (const erased of [parent, form.isShared === true ? undefined : key])
+          if (erased !== undefined) await assert.rejects(system.runs.get(erased).describe(), { code: 'run-unknown' })
       }),
     setPaused: (isPaused) => site.on((system) => system.queue(queueOf(id))[isPaused ? 'pause' : 'resume']()),
   }
@@ -220,8 +228,11 @@ function childKind(onConflict: 'fail' | 'use-existing'): KindDriver {
     moments,
     begin(site, terms) {
       const parent = `parent-of-${terms.id}`
-      return beginRun(site, terms, { ...twoEffects, parent }, (system) =>
-        system.open(shop).parent.with({ key: parent, carried: person }).start(terms, onConflict),
+      return beginRun(site, terms, { ...twoEffects, parent, isShared: onConflict === 'use-existing' }, (system) =>
+        system
+          .open(shop)
+          .parent.with({ key: parent, tags: [terms.id], carried: person })
+          .start(terms, onConflict),
       )
     },
   }
@@ -243,7 +254,17 @@ export const undo: KindDriver = {
         .saga.with({ ...optionsOf(terms), key: terms.id, attempts: 1 })
         .start(terms),
     )
-    return { ...piece, retry: () => site.on((system) => system.runs.get(terms.id).retryUndos()) }
+    return {
+      ...piece,
+      retry: () => site.on((system) => system.runs.get(terms.id).retryUndos()),
+      /** The erasure waits for the undos, so their gate opens once it has had the time to cut them off. */
+      async erase() {
+        const wasOpen = (await piece.look()).state === 'open'
+        await Promise.all([piece.erase?.(), site.settle().then(() => site.ledger.set(terms.id, 'open'))])
+        const undone = piece.effects.filter((name) => site.ledger.finished(terms.id, name) > 0)
+        if (wasOpen) assert.deepEqual(undone, piece.effects, 'The erasure has not waited for the undos.')
+      },
+    }
   },
 }
 

@@ -28,6 +28,9 @@ function canMeet(kind: Kind, moment: Moment, chosen: readonly Move[]): boolean {
   if (first === undefined || second === undefined) return true
   if (kind === 'kept service' && first.control === 'cancel') return canFollowDeletion(kind, second)
   if (first.control === 'delete and empty' && cells[0]?.kind === 'ends') return canFollowDeletion(kind, second)
+  // The undos that an erasure has waited for would run again.
+  if (first.control === 'erase' && kind === 'undo' && second.way === 'an earlier backup') return false
+  if (first.control === 'erase') return canFollowDeletion(kind, second)
   // A new start has a new time limit.
   const controls = chosen.map(({ control }) => control)
   const startsAgain = stops.includes(first.control) || second.way === 'an earlier backup'
@@ -38,15 +41,17 @@ function canMeet(kind: Kind, moment: Moment, chosen: readonly Move[]): boolean {
   return !(kind === 'alarm' && stops.includes(first.control) && second.control === 'cancel')
 }
 
-/** Deleted or discarded work has nothing to act on. A new consumer creates its subscription again. */
+/** Deleted, erased or discarded work has nothing to act on. A new consumer creates its subscription again. */
 function canFollowDeletion(kind: Kind, { control }: Move): boolean {
   if (kind === 'subscription') return control === 'work pause'
-  return stops.includes(control) || ['work pause', 'workOff', 'rollout and rollback'].includes(control)
+  return stops.includes(control) || ['work pause', 'workOff', 'encrypt', 'rollout and rollback'].includes(control)
 }
 
 /** After a retry, a rollout, a `workOff` or a stop, the work is no longer at its moment, on which some cells depend. */
 function canFollow({ control: first }: Move, { control: second }: Move): boolean {
   if (first === second || first === 'retry' || first === 'rollout and rollback' || first === 'workOff') return false
+  // An erasure waits for cleanups, and so for the end of the pause.
+  if (first === 'work pause' && second === 'erase') return false
   return !(stops.includes(first) && second === 'delete and empty')
 }
 
@@ -55,6 +60,11 @@ export const singleScripts: readonly Script[] = moves.flatMap((move) => scriptsO
 export const pairScripts: readonly Script[] = moves.flatMap((first) =>
   moves.filter((second) => canFollow(first, second)).flatMap((second) => scriptsOf([first, second])),
 )
+
+/** Only a site of real processes has keys of encryption. */
+export function needsNoKeys({ moves: chosen }: Script): boolean {
+  return chosen.every(({ control }) => control !== 'encrypt')
+}
 
 export function forEachKind(scripts: readonly Script[]): readonly Script[] {
   return scripts.flatMap((script) => script.kinds.map((kind) => ({ ...script, kinds: [kind] })))

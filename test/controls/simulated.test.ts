@@ -3,7 +3,7 @@ import process from 'node:process'
 import { describe, it } from 'node:test'
 import { isThorough, slow } from '../support/effort.ts'
 import { play, type Script, titleOf } from './play.ts'
-import { drawn, forEachKind, pairScripts, singleScripts } from './scripts.ts'
+import { drawn, forEachKind, needsNoKeys, pairScripts, singleScripts } from './scripts.ts'
 import { simulated } from './simulated-site.ts'
 
 const seed = Number(process.env['PROPERTY_SEED'] ?? 1)
@@ -13,7 +13,7 @@ const telling =
   /queued: (?:work pause, then (?:cancel$|backup and restore \(an earlier)|deadline, then retry|queue pause, then rollout)/
 const chosenPairs = new Set([
   ...pairScripts.filter((script) => telling.test(titleOf(script))),
-  ...drawn(pairScripts, pairs, seed),
+  ...drawn(pairScripts.filter(needsNoKeys), pairs, seed),
 ])
 
 function isPlayed({ kinds: [kind], moment }: Script): boolean {
@@ -23,7 +23,7 @@ function isPlayed({ kinds: [kind], moment }: Script): boolean {
 }
 
 describe('one control', slow, () => {
-  for (const script of forEachKind(singleScripts).filter(isPlayed))
+  for (const script of forEachKind(singleScripts.filter(needsNoKeys)).filter(isPlayed))
     it(titleOf(script), () => simulated((site) => play(site, script)))
 })
 

@@ -65,6 +65,8 @@ export interface Site {
   restore(): Promise<void>
   migrate(): Promise<void>
   rekey(): Promise<void>
+  /** Gives these keys of encryption to the operator, and to every process that starts from now on. Unset in the simulator. */
+  useKeys?(keys: readonly string[]): Promise<void>
   /** What `status` reports about work. */
   problems(): Promise<readonly Problem[]>
   until(holds: () => boolean | Promise<boolean>, what: string): Promise<void>
@@ -112,6 +114,8 @@ export interface Piece {
   retry?(): Promise<unknown>
   /** @param way - one of the ways of the control. */
   remove?(way: string): Promise<unknown>
+  /** Erases the tag that is its id. */
+  erase?(): Promise<unknown>
   setPaused?(isPaused: boolean): Promise<unknown>
 }
 
