@@ -6,7 +6,7 @@ import { inspect } from 'node:util'
 import pg from 'pg'
 import { defineWork, join, type System } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
-import { graceMs } from '../../src/services/contents/collect.ts'
+import { collect, graceMs } from '../../src/services/contents/collect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { sweepLater } from '../contents/fixtures/later.ts'
 import { textOf, valueOf } from './fixtures/planted-text.ts'
@@ -213,7 +213,8 @@ export class PlantedSite implements AsyncDisposable {
 
   async #collect(): Promise<void> {
     const { member, contents } = this.access.system.internals
-    await contents.upkeep()
+    const clock = { ...member.clock, wallMs: () => Date.now() + graceMs }
+    await collect({ engine: member.engine, clock, endError: undefined }, contents.local, () => Promise.resolve())
     const shared = await contents.shared
     if (shared !== undefined) await sweepLater(member, shared, graceMs)
   }

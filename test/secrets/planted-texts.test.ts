@@ -117,7 +117,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
     })
 
     it("an erasure leaves none of the customer's texts", async () => {
-      const [site, layout] = current()
+      const [site] = current()
       await (site.access.caller.runs as unknown as { erase(filter: object): Promise<unknown> }).erase({ tag: erased })
       const findings = await site.search({ collects: true })
       assertNotFound(findings, site.all.filter(isErased), isCurrent)
@@ -125,8 +125,9 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
         findings,
         site.all.filter((each) => !isErased(each) && each.planting.read !== undefined),
       )
-      await assertErased(site, layout)
     })
+
+    it('nothing shows the erased values', () => assertErased(...current()))
 
     it('all other values can be read, and their runs continue', async () => {
       const [site] = current()
