@@ -1,5 +1,6 @@
 /** Runs bypass the log of SQLite and PostgreSQL, but the collector of files must learn of the capabilities in them. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { it } from 'node:test'
 import { encode } from '../../src/base/codec/codec.ts'
 import { Capability, join } from '../../src/cardumen.ts'
@@ -8,6 +9,7 @@ import type { RunWrite } from '../../src/platform/run-store.ts'
 import { objectIn } from '../../src/services/naming/file-objects.ts'
 import { Marking } from '../../src/services/files/upkeep/marking.ts'
 import { readyJob } from '../engines/fixtures/ready-job.ts'
+import { furtherVariant } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
@@ -18,14 +20,18 @@ const mentions: Record<string, (file: Capability) => Partial<RunWrite>> = {
   key: (file) => ({ key: Capability.toText(file) }),
 }
 
-for (const [name, options] of [
-  ['SQLite', {}],
-  ['PostgreSQL', needsPostgres],
+const key = randomBytes(32).toString('base64')
+
+for (const [name, options, encryptionKey] of [
+  ['SQLite', {}, undefined],
+  ['SQLite with a key', {}, key],
+  ['PostgreSQL', needsPostgres, undefined],
+  ['PostgreSQL with a key', needsPostgres.skip ? needsPostgres : furtherVariant, key],
 ] as const)
   it(`on ${name}, a pass counts what a run gets after the scan, and only while the run exists`, options, async () => {
     using folder = temporaryFolder()
-    await using server = name === 'SQLite' ? undefined : await TestPostgres.start()
-    await using system = await join({ home: folder.path, engine: server?.url })
+    await using server = name.startsWith('SQLite') ? undefined : await TestPostgres.start()
+    await using system = await join({ home: folder.path, engine: server?.url, encryptionKey })
     const { engine } = system.internals.member
     const write = (run: RunWrite) => engine.transact({ then: [], runs: [run] })
     const isMarked = async (file: Capability, afterScan?: () => Promise<unknown>): Promise<boolean> => {

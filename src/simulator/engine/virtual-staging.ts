@@ -147,6 +147,13 @@ export class VirtualStaging implements Staging {
     return this.#ask(false, () => (this.table.isHeld ? 0 : (this.table.rows.at(-1)?.position ?? 0)))
   }
 
+  rewrite(rows: readonly StagedRow[]): Promise<void> {
+    const values = new Map(rows.map(({ id, value }) => [id, value]))
+    return this.#ask(true, () => {
+      this.table.rows = this.table.rows.map((row) => ({ ...row, value: values.get(row.id) ?? row.value }))
+    })
+  }
+
   remove(ids: readonly string[]): Promise<void> {
     return this.#ask(true, () => {
       this.table.rows = this.table.rows.filter(({ id }) => !ids.includes(id))
