@@ -14,7 +14,11 @@ export async function open(setup: Setup): Promise<Contender> {
   const { library, home, url, hasLimits, hasClosedPorts, hasSecondQueue, retentionMs, claimAhead } = setup
   const { defineWork, join, step } = (await import(library)) as typeof import('../../src/cardumen.ts')
   if (hasClosedPorts) closePorts()
-  const system = await join({ home, engine: url })
+  const system = await join({
+    home,
+    engine: url,
+    ...(setup.encryptionKey !== undefined && { encryptionKey: setup.encryptionKey }),
+  })
   const queue = system.queue('/queues/day', hasLimits ? LIMITS : { ...(setup.hasOrderedGroups && { perGroup: 1 }) })
   await queue.describe()
   const second = hasSecondQueue ? system.queue('/queues/limited', SECOND_LIMITS) : queue

@@ -27,6 +27,7 @@ export interface Setup extends Variant {
   readonly library: string
   /** Cardumen's option. */
   readonly claimAhead?: number
+  readonly encryptionKey?: string
 }
 
 /** Does the work of a job, or of its step with this index. */

@@ -1,6 +1,6 @@
 /** The parts of a working day: who takes part, with which loads, and the bounds and goals of each row. */
 import type { Bound } from '../harness/suite.ts'
-import type { Variant } from './contender.ts'
+import { CLAIM_AHEAD, type Variant } from './contender.ts'
 import type { ContenderName } from './contender-process.ts'
 import type { Arrival, Sample } from './deployment.ts'
 import type { Range } from './job.ts'
@@ -23,12 +23,12 @@ type Bounds = Partial<Record<Engine, Bound>>
 export interface RowPlan {
   readonly what: string
   readonly load: Load
-  /** Our workers use `claimAhead`. */
-  readonly isAhead?: boolean
+  /** An option that our processes use. */
+  readonly option?: Option
   readonly field: Exclude<keyof Sample, 'idealPerSecond'>
   /** The bounds of the figure itself. */
   readonly bounds?: Bounds
-  /** The bounds of its ratio to the ideal rate, or to our own figure without `claimAhead` or under a load without steps. */
+  /** The bounds of its ratio to the ideal rate, or to our own figure without the option or under a load without steps. */
   readonly floor?: { readonly of: 'ideal' | 'default' | Load; readonly bounds: Bounds }
   /** The bounds of its ratio to the best of these peers. */
   readonly best?: Rivals
@@ -61,10 +61,18 @@ export const STEADY: Load = { name: 'steady', arrival: 'steady', jobs: 300, dura
 const PLAIN_END_TO_END: Load = { ...END_TO_END, jobs: 3_000, isPlain: true }
 const PLAIN_STEADY: Load = { ...STEADY, isPlain: true }
 
+const KEY_COST: Bound = { atMost: 1.4, goal: 1.1 }
 const MEDIAN_WAIT: RowPlan = { what: 'the wait at 100 jobs a second, median', load: STEADY, field: 'medianWaitMs' }
 
 const PLAIN_BACKLOG: RowPlan = { what: 'a backlog of plain 5 ms jobs', load: PLAIN, field: 'perSecond' }
 export const AHEAD = ', with claimAhead'
+const KEYED = ', with a key'
+/** Each is named by the end of its rows' titles. */
+export const OPTIONS = {
+  [AHEAD]: { claimAhead: CLAIM_AHEAD },
+  [KEYED]: { encryptionKey: Buffer.alloc(32, 1).toString('base64') },
+}
+export type Option = keyof typeof OPTIONS
 
 export const PLANS: Readonly<Record<string, Plan>> = {
   jobs: {
@@ -142,6 +150,16 @@ export const PLANS: Readonly<Record<string, Plan>> = {
         alsoBest: { of: [BATCHING], bounds: { PostgreSQL: { atLeast: 0.4, goal: 1 } } },
       },
     ],
+  },
+  encryption: {
+    variant: {},
+    contenders: [...ENGINES],
+    warmUp: PLAIN,
+    rows: [
+      { what: 'CPU time for a plain job, end to end', load: PLAIN_END_TO_END, field: 'cpuMs' } as const,
+      { what: 'the same in a backlog', load: PLAIN, field: 'cpuMs' } as const,
+      { what: 'the same at 100 a second', load: PLAIN_STEADY, field: 'cpuMs' } as const,
+    ].map((row) => withOption(KEYED, row, { PostgreSQL: KEY_COST, SQLite: KEY_COST })),
   },
   counts: {
     variant: { isCounted: true },
@@ -283,8 +301,12 @@ export const PLANS: Readonly<Record<string, Plan>> = {
   },
 }
 
-function withClaimAhead({ what, load, field }: RowPlan, bounds: Bounds = {}): RowPlan {
-  return { what: what + AHEAD, load, field, isAhead: true, floor: { of: 'default', bounds } }
+function withClaimAhead(row: RowPlan, bounds: Bounds = {}): RowPlan {
+  return withOption(AHEAD, row, bounds)
+}
+
+function withOption(option: Option, { what, load, field }: RowPlan, bounds: Bounds): RowPlan {
+  return { what: what + option, load, field, option, floor: { of: 'default', bounds } }
 }
 
 function longBacklog(bounds: Bounds): RowPlan {

@@ -5,7 +5,7 @@ import { median } from '../harness/statistics.ts'
 import type { Ratio, Row } from '../harness/suite.ts'
 import type { ContenderName } from './contender-process.ts'
 import type { Sample } from './deployment.ts'
-import { AHEAD, type Engine, ENGINES, type Load, type Plan, type RowPlan } from './plans.ts'
+import { type Engine, ENGINES, type Load, type Plan, type RowPlan } from './plans.ts'
 
 const PREVIOUS = 'the previous release'
 const UNITS: Readonly<Record<RowPlan['field'], string>> = {
@@ -37,7 +37,7 @@ function rowOf(plan: RowPlan, engine: Engine, names: ContenderName[], rounds: Ro
   const { load, field, floor, best, alsoBest } = plan
   const valuesOf = (name: string, under: Load = load, of: keyof Sample = field): number[] =>
     (rounds.get(sampleName(under, name)) ?? []).flatMap((sample) => sample[of] ?? [])
-  const ours = valuesOf(plan.isAhead === true ? engine + AHEAD : engine)
+  const ours = valuesOf(engine + (plan.option ?? ''))
   if (ours.length === 0) return undefined
   const floorRatio = ({ of, bounds }: NonNullable<RowPlan['floor']>): Ratio => {
     if (of === 'ideal') return ratio('the ideal', ours, valuesOf(engine, load, 'idealPerSecond'), bounds[engine])

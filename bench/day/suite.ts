@@ -9,10 +9,10 @@ import { canObserve } from '../harness/processes.ts'
 import { interleave } from '../harness/rounds.ts'
 import { type Context, inParts, type Suite, type SuiteResult } from '../harness/suite.ts'
 import type { ContenderName } from './contender-process.ts'
-import { CLAIM_AHEAD, type Variant } from './contender.ts'
+import type { Variant } from './contender.ts'
 import { Deployment, type Sample } from './deployment.ts'
 import { asPlain, drawJobs } from './job.ts'
-import { AHEAD, ENGINES, type Load, type Plan, PLANS } from './plans.ts'
+import { ENGINES, type Load, type Option, OPTIONS, type Plan, PLANS } from './plans.ts'
 import { previousOf, rowsOf, sampleName } from './rows.ts'
 import { startStore } from './store.ts'
 
@@ -37,7 +37,7 @@ interface Entrant {
   readonly label: string
   /** The folder of Cardumen's package. */
   readonly installed: string
-  readonly isAhead?: boolean
+  readonly option?: Option
 }
 
 export const daySuite: Suite = inParts(
@@ -53,14 +53,14 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
   const { loads, contenders } = select(plan, effort.only ?? [])
   if (loads.length === 0 || !ENGINES.some((engine) => contenders.includes(engine)))
     return { rows: [], skipped: [], raw: null }
-  const aheadLoads = loads.filter((load) => plan.rows.some((row) => row.isAhead === true && row.load === load))
-  const entrants = await entrantsOf(contenders, aheadLoads.length > 0, context)
+  const rows = plan.rows.filter(({ load }) => loads.includes(load))
+  const entrants = await entrantsOf(contenders, [...new Set(rows.flatMap(({ option }) => option ?? []))], context)
   const scale = effort.throughputMs / USUAL_SAMPLE_MS
 
   await using stack = new AsyncDisposableStack()
   const skipped: string[] = []
   const samplers = new Map<string, () => Promise<Sample>>()
-  for (const { name, label, installed, isAhead } of entrants) {
+  for (const { name, label, installed, option } of entrants) {
     progress.say(`warming up ${label}`)
     const store = await startStore(stack, context, name, plan.variant)
     if (typeof store === 'string') {
@@ -69,11 +69,13 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
     }
     const home = join(mkdtempSync(join(name === 'SQLite' ? diskFolder : folder, 'c')), 'state')
     const library = pathToFileURL(join(installed, 'dist/cardumen.js')).href
-    const setup = { ...plan.variant, url: store.url, home, library, ...(isAhead && { claimAhead: CLAIM_AHEAD }) }
+    const setup = { ...plan.variant, url: store.url, home, library, ...(option && OPTIONS[option]) }
     const deployment = await Deployment.start(stack, name, store, setup)
     const warmUp = samplerOf(label, deployment, { ...plan.warmUp, name: 'warm-up' }, scale, plan.variant)
     await warmUp()
-    for (const load of isAhead ? aheadLoads : loads)
+    for (const load of option === undefined
+      ? loads
+      : rows.filter((row) => row.option === option).map((row) => row.load))
       if (load.hasSteps || name !== 'DBOS')
         samplers.set(sampleName(load, label), samplerOf(label, deployment, load, scale, plan.variant))
   }
@@ -88,14 +90,14 @@ async function measure(context: Context, plan: Plan): Promise<SuiteResult> {
 
 async function entrantsOf(
   contenders: ContenderName[],
-  hasAhead: boolean,
+  options: readonly Option[],
   { effort, folder, progress }: Context,
 ): Promise<Entrant[]> {
   const staged = await stageForTests([])
   const engines = ENGINES.filter((engine) => contenders.includes(engine))
   const current: Entrant[] = contenders.map((name) => ({ name, label: name, installed: staged }))
-  if (hasAhead)
-    current.push(...engines.map((name) => ({ name, label: name + AHEAD, installed: staged, isAhead: true })))
+  for (const option of options)
+    current.push(...engines.map((name) => ({ name, label: name + option, installed: staged, option })))
   if (effort.only?.includes(PREVIOUS_WORD) !== true) return current
   progress.say('installing the previous release')
   const project = mkdtempSync(join(folder, 'previous'))

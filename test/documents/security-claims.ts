@@ -5,6 +5,31 @@ export type Tests = Readonly<Record<string, readonly string[]>>
 
 /** Each key is the beginning of one claim. */
 export const securityClaims: Readonly<Record<string, Tests>> = {
+  // Encrypted values
+  'No value of a run, object': { 'test/secrets/planted-texts.test.ts': ['no text was ever stored, except in files'] },
+  'A process without the key cannot join': {
+    'test/secrets/planted-texts.test.ts': ['a process without the key, or with another, is refused'],
+    'test/secrets/encryption.test.ts': [
+      'is refused by a system that has clear values, until the command has encrypted them',
+    ],
+  },
+  'A value that was changed in the database': {
+    'src/node/encryption/cipher.test.ts': ['a value with any bit changed, or cut anywhere, is not read'],
+    'test/secrets/encryption.test.ts': [
+      'a damaged value sets its run aside, and the run continues when the bytes are back',
+    ],
+  },
+  'The key can be replaced while the system runs': {
+    'test/secrets/encryption.test.ts': [
+      'lets processes with either key work together, and ends when none has the old one',
+    ],
+  },
+  'An operator takes and restores backups': {
+    'test/secrets/encryption.test.ts': ['a backup is taken and restored without the key, and opens with it'],
+  },
+  'The key is not in the variables': {
+    'test/secrets/encryption.test.ts': ['reaches the programs of a member, but not in their variables'],
+  },
   // Capabilities
   'No one can change a capability': {
     'src/kernel/capabilities/authority.test.ts': [
@@ -481,7 +506,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
   'The state folder and all files in it are created for its user only': {
     'test/engines/failures.test.ts': ['makes it for its user only'],
   },
-  'Everything in it is in plain text': {
+  'Everything in it but': {
     'test/naming/resources/unprotected.test.ts': [
       'the root directory from a process of the same user that opens the engine’s file',
     ],
