@@ -43,10 +43,6 @@ async function stopWorkers({ site }: Scene, how: Stop = 'close'): Promise<void> 
   for (const release of [...site.releases]) await site.stopWorkers(release, how)
 }
 
-function useKeys({ site }: Scene, ...keys: readonly string[]): Promise<void> {
-  return site.useKeys?.(keys) ?? assert.fail('This site has no encryption.')
-}
-
 export const controlDrivers: Readonly<Record<Control, ControlDriver>> = {
   cancel: { apply: (scene) => scene.each((piece) => piece.cancel?.(false) ?? absent('cancel')) },
   'cancel by force': { apply: (scene) => scene.each((piece) => piece.cancel?.(true) ?? absent('cancel')) },
@@ -133,19 +129,18 @@ export const controlDrivers: Readonly<Record<Control, ControlDriver>> = {
       await scene.site.rekey()
     },
   },
-  /** The workers have the keys from their start, and go on during the command. Later processes have only the new key. */
+  /** A rotation adds the new key beside the workers, which then start again with it. */
   encrypt: {
     ways: ['conversion', 'rotation'],
-    async setUp(scene) {
-      const earlier = scene.way === 'rotation' ? [oldKey] : []
-      await useKeys(scene, ...earlier)
-      // A site may have created its system already, without a key.
-      if (earlier.length > 0) await scene.site.command?.('encrypt')
-      await useKeys(scene, newKey, ...earlier)
+    async setUp({ site, way }) {
+      if (way === 'rotation') await site.encrypt?.(oldKey)
     },
     async apply(scene) {
-      await scene.site.command?.('encrypt')
-      await useKeys(scene, newKey)
+      const { site, way } = scene
+      if (way === 'rotation') await site.addKey?.(newKey)
+      await stopWorkers(scene)
+      const done = way === 'rotation' ? site.keepOnlyKey?.(newKey) : site.encrypt?.(newKey)
+      await (done ?? assert.fail('This site has no encryption.'))
     },
   },
   'rollout and rollback': {

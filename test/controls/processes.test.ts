@@ -15,7 +15,7 @@ const pairs = Number(process.env['SEEDS'] ?? 6)
 const unsampled: readonly Control[] = ['deadline', 'erase', 'encrypt']
 const sampled = singleScripts.filter(({ moves }) => moves.every(({ control }) => !unsampled.includes(control)))
 const pairsTitled = (pattern: RegExp) => pairScripts.filter((script) => pattern.test(titleOf(script)))
-/** Encrypted systems under the controls that copy or rewrite all rows. With a rotation, a system is encrypted from its start. */
+/** Encrypted systems under the controls that copy or rewrite all rows. For a rotation, the work is encrypted from its start. */
 const encrypted = isThorough
   ? pairsTitled(/: encrypt \((?:rotation\), then (?:backup|migrate|rekey)|conversion\), then backup.*earlier)/)
   : pairsTitled(/between: encrypt \(rotation\), then backup.*new/)

@@ -114,8 +114,8 @@ class RealSite implements Site, AsyncDisposable {
   engine: string | undefined
   #backedUpEngine: string | undefined
   /** The value of `CARDUMEN_ENCRYPTION_KEY`. */
-  #keys: string | undefined
-  #backedUpKeys: string | undefined
+  #key: string | undefined
+  #backedUpKey: string | undefined
 
   /** @param database - the URL of the application's database, if the system is in it. */
   constructor(migrate: () => Promise<void>, database?: string) {
@@ -132,7 +132,7 @@ class RealSite implements Site, AsyncDisposable {
       engine: this.engine,
       name: 'operator',
       logger: quiet,
-      ...(this.#keys && { encryptionKey: this.#keys }),
+      encryptionKey: this.#key,
     })
     const system = await this.#operator
     this.#stateFolder = system.stateFolder
@@ -198,13 +198,13 @@ class RealSite implements Site, AsyncDisposable {
   async backUp(): Promise<void> {
     await this.command('backup', this.#backupFile)
     this.#backedUpEngine = this.engine
-    this.#backedUpKeys = this.#keys
+    this.#backedUpKey = this.#key
   }
 
   restore(): Promise<void> {
     return this.#whileStopped(async () => {
-      // A backup needs the keys of its time.
-      this.#keys = this.#backedUpKeys
+      // A backup needs the key of its time.
+      this.#key = this.#backedUpKey
       await this.command('restore', this.#backupFile)
       // A backup from before a migration is a copy in the new schema.
       if (this.engine !== this.#backedUpEngine) await this.command('database', '--confirm')
@@ -219,11 +219,22 @@ class RealSite implements Site, AsyncDisposable {
     return this.#whileStopped(() => this.command('rekey', '--yes'))
   }
 
-  async useKeys(keys: readonly string[]): Promise<void> {
-    await (await this.#operator)?.close()
-    this.#operator = undefined
-    this.#keys = keys.join() || undefined
-    await this.on(() => Promise.resolve())
+  encrypt(key: string): Promise<void> {
+    return this.#whileStopped(() => {
+      this.#key = key
+      return this.command('encrypt')
+    })
+  }
+
+  async addKey(key: string): Promise<void> {
+    await this.#run(['encrypt', '--new-key=env:NEXT_KEY'], { NEXT_KEY: key })
+  }
+
+  keepOnlyKey(key: string): Promise<void> {
+    return this.#whileStopped(() => {
+      this.#key = key
+      return this.command('encrypt', '--remove-other-key')
+    })
   }
 
   async problems(): Promise<readonly Problem[]> {
@@ -354,7 +365,7 @@ class RealSite implements Site, AsyncDisposable {
     return {
       CARDUMEN_HOME: this.home,
       CARDUMEN_RELEASE: release,
-      CARDUMEN_ENCRYPTION_KEY: this.#keys,
+      CARDUMEN_ENCRYPTION_KEY: this.#key,
       // The submitter of the programs, whose names belong to her.
       CARDUMEN_PERSON: 'ana',
       CARDUMEN_GRACE_MS: String(2 * closeMs),

@@ -9,7 +9,7 @@ const moves: readonly Move[] = controlNames.flatMap((control) =>
   (controlDrivers[control].ways ?? ['']).map((way) => ({ control, way })),
 )
 /** These leave no worker. */
-const stops: readonly Control[] = ['close and drain', 'kill -9', 'backup and restore', 'migrate', 'rekey']
+const stops: readonly Control[] = ['close and drain', 'kill -9', 'backup and restore', 'migrate', 'rekey', 'encrypt']
 
 /** The kinds that can meet these controls at that moment, all in one system. */
 function scriptsOf(chosen: readonly Move[]): Script[] {
@@ -44,7 +44,7 @@ function canMeet(kind: Kind, moment: Moment, chosen: readonly Move[]): boolean {
 /** Deleted, erased or discarded work has nothing to act on. A new consumer creates its subscription again. */
 function canFollowDeletion(kind: Kind, { control }: Move): boolean {
   if (kind === 'subscription') return control === 'work pause'
-  return stops.includes(control) || ['work pause', 'workOff', 'encrypt', 'rollout and rollback'].includes(control)
+  return stops.includes(control) || ['work pause', 'workOff', 'rollout and rollback'].includes(control)
 }
 
 /** After a retry, a rollout, a `workOff` or a stop, the work is no longer at its moment, on which some cells depend. */

@@ -65,8 +65,11 @@ export interface Site {
   restore(): Promise<void>
   migrate(): Promise<void>
   rekey(): Promise<void>
-  /** Gives these keys of encryption to the operator, and to every process that starts from now on. Unset in the simulator. */
-  useKeys?(keys: readonly string[]): Promise<void>
+  /** The commands of encryption, which the simulator lacks. Like `rekey`, all but `addKey` are called without workers. */
+  encrypt?(key: string): Promise<void>
+  addKey?(key: string): Promise<void>
+  /** Gives this key to all later processes, and removes the other. */
+  keepOnlyKey?(key: string): Promise<void>
   /** What `status` reports about work. */
   problems(): Promise<readonly Problem[]>
   until(holds: () => boolean | Promise<boolean>, what: string): Promise<void>

@@ -392,7 +392,7 @@ export const table = {
     'backup and restore': ends,
     migrate: ends,
     rekey: ends,
-    encrypt: continues,
+    encrypt: ends,
     'rollout and rollback': endsIfRunning,
     discard: ends,
   },

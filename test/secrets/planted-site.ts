@@ -60,8 +60,7 @@ export class PlantedSite implements AsyncDisposable {
   readonly sandbox = new Sandbox()
   readonly #layout: Layout
   readonly #pool: pg.Pool | undefined
-  /** The value of `CARDUMEN_ENCRYPTION_KEY`. */
-  #keys: string | undefined
+  #encryptionKey: string | undefined
   #running = new AsyncDisposableStack()
   #access: Access | undefined
   #refusedCalls: Promise<string> | undefined
@@ -76,25 +75,39 @@ export class PlantedSite implements AsyncDisposable {
     return this.#access ?? assert.fail('The system is not running.')
   }
 
-  /** Creates the system with these keys, and resolves when every text is stored. */
-  async plant(keys?: string): Promise<void> {
-    this.#keys = keys
+  /** Creates the system with this key, and resolves when every text is stored. */
+  async plant(encryptionKey?: string): Promise<void> {
+    this.#encryptionKey = encryptionKey
     if (this.#layout.moveIn !== undefined) {
-      await (await this.join(keys)).close()
+      await (await this.join(encryptionKey)).close()
       await this.#layout.moveIn(this)
     }
-    await this.restart(keys)
+    await this.#restart(encryptionKey)
     const failures = await this.#failuresOf(this.all, async (bed, { plant }) => void (await plant(bed)))
     assertNone(failures, 'These could not be planted')
   }
 
-  /** Stops all processes, and starts them with these keys. */
-  async restart(keys: string | undefined): Promise<void> {
+  /** Converts the system, which must be stopped for that. */
+  async encrypt(encryptionKey: string): Promise<void> {
+    await this.#running.disposeAsync()
+    this.#encryptionKey = encryptionKey
+    await this.command('encrypt')
+    await this.#restart(encryptionKey)
+  }
+
+  async rotateTo(encryptionKey: string): Promise<void> {
+    await this.#succeed(['encrypt', '--new-key=env:NEXT_KEY'], { NEXT_KEY: encryptionKey })
+    await this.#restart(encryptionKey)
+    await this.command('encrypt', '--remove-other-key')
+  }
+
+  /** Stops all processes, and starts them with this key. */
+  async #restart(encryptionKey: string | undefined): Promise<void> {
     await this.#running.disposeAsync()
     const running = (this.#running = new AsyncDisposableStack())
-    this.#keys = keys
-    const system = running.use(await this.join(keys))
-    const caller = this.#layout.isOnDemand === true ? running.use(this.connect(keys)) : system
+    this.#encryptionKey = encryptionKey
+    const system = running.use(await this.join(encryptionKey))
+    const caller = this.#layout.isOnDemand === true ? running.use(this.connect(encryptionKey)) : system
     this.#access = {
       system,
       caller,
@@ -113,23 +126,22 @@ export class PlantedSite implements AsyncDisposable {
     await this.command('up', '--members=1', '--threads=1')
   }
 
-  join(keys: string | undefined): Promise<System> {
+  join(encryptionKey: string | undefined): Promise<System> {
     const { engine, contents } = this.#layout
-    return join({ home: this.sandbox.home, engine, contents, logger: quiet, ...(keys && { encryptionKey: keys }) })
+    return join({ home: this.sandbox.home, engine, contents, logger: quiet, encryptionKey })
   }
 
-  connect(keys: string | undefined) {
-    return connect({ engine: this.#layout.engine, ...(keys && { encryptionKey: keys }) })
+  connect(encryptionKey: string | undefined) {
+    return connect({ engine: this.#layout.engine, encryptionKey })
   }
 
-  run(keys: string | undefined, ...words: readonly string[]) {
-    return this.sandbox.run(words, { env: { CARDUMEN_ENGINE: this.#layout.engine, CARDUMEN_ENCRYPTION_KEY: keys } })
+  run(words: readonly string[], env: NodeJS.ProcessEnv) {
+    const own = { CARDUMEN_ENGINE: this.#layout.engine, CARDUMEN_ENCRYPTION_KEY: this.#encryptionKey }
+    return this.sandbox.run(words, { env: { ...own, ...env } })
   }
 
-  async command(...words: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await this.run(this.#keys, ...words)
-    assert.equal(code, 0, `cardumen ${words.join(' ')}: ${stderr}`)
-    return stdout
+  command(...words: readonly string[]): Promise<string> {
+    return this.#succeed(words, {})
   }
 
   /** @param collects - whether the upkeep of the next ten minutes happens after the backup, and before the rest is read. */
@@ -177,6 +189,12 @@ export class PlantedSite implements AsyncDisposable {
     return (await Promise.all(failures)).flat()
   }
 
+  async #succeed(words: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
+    const { code, stdout, stderr } = await this.run(words, env)
+    assert.equal(code, 0, `cardumen ${words.join(' ')}: ${stderr}`)
+    return stdout
+  }
+
   async #serve(worker: System): Promise<void> {
     const perform = (key: string): unknown => {
       const planted = this.all.find((each) => each.key === key) ?? assert.fail(`There is no planting ${key}.`)
@@ -191,7 +209,7 @@ export class PlantedSite implements AsyncDisposable {
     const stop = new AbortController()
     const served = Promise.withResolvers<void>()
     const call = async (): Promise<void> => {
-      await using worker = await this.join(this.#keys)
+      await using worker = await this.join(this.#encryptionKey)
       await this.#serve(worker)
       served.resolve()
       await worker.workOff({ forMs: 20_000 })

@@ -49,14 +49,14 @@ async function assertReadable(site: PlantedSite, chosen: readonly Planted[]): Pr
   assertNone(await site.unreadable(chosen), 'These cannot be read, or their runs do not continue')
 }
 
-async function assertRefused(site: PlantedSite, { isOnDemand }: Layout, keys: string | undefined): Promise<void> {
+async function assertRefused(site: PlantedSite, { isOnDemand }: Layout, key: string | undefined): Promise<void> {
   const refusal = { code: 'encryption-key-wrong' }
-  await assert.rejects(async () => await (await site.join(keys)).close(), refusal)
-  const { code, stdout, stderr } = await site.run(keys, 'work', 'runs', '--json')
+  await assert.rejects(async () => await (await site.join(key)).close(), refusal)
+  const { code, stdout, stderr } = await site.run(['work', 'runs', '--json'], { CARDUMEN_ENCRYPTION_KEY: key })
   assert.notEqual(code, 0)
   assert.match(stdout + stderr, /encryption-key-wrong/)
   if (isOnDemand !== true) return
-  await using client = site.connect(keys)
+  await using client = site.connect(key)
   await assert.rejects(client.runs.get('any').describe(), refusal)
 }
 
@@ -82,21 +82,21 @@ async function assertErased(site: PlantedSite, { features }: Layout): Promise<vo
 interface Site {
   /** Each must have some text in the control. */
   readonly stores: readonly Store[]
-  /** The options of the modes other than the first two. */
+  /** The options of the tests of a converted system. */
   readonly further?: SkipOptions
-  /** Makes room for a new system. */
+  /** Prepares the engine and the bucket for a new system. */
   readonly layOut: (stack: AsyncDisposableStack) => Promise<Layout>
 }
 
 function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void {
   /** The tests of one mode share a system, and build on each other. */
-  function planted(keys?: string): () => readonly [PlantedSite, Layout] {
+  function planted(key?: string): () => readonly [PlantedSite, Layout] {
     const stack = new AsyncDisposableStack()
     let made: readonly [PlantedSite, Layout] | undefined
     before(async () => {
       const layout = await layOut(stack)
       made = [stack.use(new PlantedSite(layout)), layout]
-      await made[0].plant(keys)
+      await made[0].plant(key)
     })
     after(() => stack.disposeAsync())
     return () => made ?? assert.fail('Nothing was planted.')
@@ -141,7 +141,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
   describe('with a key from the start', () => {
     const current = planted(newKey())
 
-    it('no text was ever stored, except in files', async () => {
+    it('no text was ever stored, except in files and segments', async () => {
       const [site] = current()
       const findings = await site.search()
       assertNotFound(findings, site.all.filter(isHidden), () => true)
@@ -152,7 +152,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
     })
 
     it('a process without the key, or with another, is refused', async () => {
-      for (const keys of [undefined, newKey()]) await assertRefused(...current(), keys)
+      for (const key of [undefined, newKey()]) await assertRefused(...current(), key)
     })
 
     it("the command erases the customer's values", async () => {
@@ -177,8 +177,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
 
     it('no text is left after "cardumen encrypt", and a process without the key is refused', async () => {
       const [site, layout] = current()
-      await site.restart(oldKey)
-      await site.command('encrypt')
+      await site.encrypt(oldKey)
       assertNotFound(await site.search({ collects: true }), site.all.filter(isHidden), isCurrent)
       await assertRefused(site, layout, undefined)
     })
@@ -193,9 +192,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
 
     it('after a rotation only the new key opens the system, and reads all values', async () => {
       const [site, layout] = current()
-      await site.restart(`${nextKey},${oldKey}`)
-      await site.command('encrypt')
-      await site.restart(nextKey)
+      await site.rotateTo(nextKey)
       await assertRefused(site, layout, oldKey)
       await assertReadable(
         site,
