@@ -65,11 +65,18 @@ export const folders: readonly string[] = [
 export const innerLayers: Readonly<Record<string, readonly string[]>> = {
   'src/services/durable/runs/': [
     ...['state', 'decide', 'code', 'wait', 'undos', 'create', 'end', 'read', 'control', 'start', 'output'],
-    ...['execute', 'claim', 'conversion', 'client.ts'],
+    ...['execute', 'claim', 'conversion', 'erase', 'client.ts'],
   ],
   'src/engines/postgres/': [
     ...['connection', 'system', 'runs', 'staging', 'keys', 'pooler'],
-    ...['object-space.ts', 'object-table.ts', 'earlier-schema-sql.ts', 'transfer-sql.ts', 'postgres-schema.ts'],
+    ...[
+      'erasing.ts',
+      'object-space.ts',
+      'object-table.ts',
+      'earlier-schema-sql.ts',
+      'transfer-sql.ts',
+      'postgres-schema.ts',
+    ],
     ...['notification-listener.ts', 'lease-thread.ts', 'postgres-run-store.ts', 'postgres-engine.ts'],
     ...['create-views.ts', 'postgres-inspector.ts', 'system-snapshot.ts', 'postgres-transfer.ts', 'lending'],
   ],

@@ -13,6 +13,8 @@ export type { StartedMany } from './platform/start-many.ts'
 export type { PublishOptions, Topic } from './services/coordination/topics/interface.ts'
 export { checked, type CheckedArguments } from './services/durable/replay/checked.ts'
 export type {
+  Erasure,
+  IncompleteErasure,
   RunDescription,
   RunEvent,
   RunHandle,

@@ -233,6 +233,8 @@ export const errorCodes = {
   'run-ended': 'The run has ended, and takes no more messages.',
   // Try again when it has ended, or cancel it with `force`.
   'run-cancelling': 'The key belongs to a run that is being cancelled, and the start cannot wait for its end.',
+  // [Deal with what the error names](docs/guides/operations/personal-data.md#if-something-is-left), and repeat the erasure.
+  'erasure-incomplete': 'An erasure has removed what it could, but something is left.',
   // Pass the whole result of `step.createToken`.
   'callback-unknown': 'No run has created this token, or its run was removed.',
   // Nothing: the run has the first answer.

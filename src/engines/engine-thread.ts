@@ -36,13 +36,23 @@ const heapLimits = {
 export type Request =
   | LeaseTask
   | RunTask
+  | HistoryTask
   | PackedTransactions
   | StandingRequest
   | { readonly kind: 'suspect'; readonly id: LeaseId }
   | { readonly kind: 'close' }
 
 export type RequestedTask =
-  { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number } | LeaseTask | RunTask
+  | { readonly kind: 'transact'; readonly transaction: Transaction; readonly sizeBytes: number }
+  | LeaseTask
+  | RunTask
+  | HistoryTask
+
+/** For a thread that keeps the log of changes. */
+interface HistoryTask {
+  readonly kind: 'forget-history'
+  readonly upTo: Revision
+}
 
 /** For a thread that writes the run store. */
 interface RunTask {

@@ -18,6 +18,7 @@ import type { Encryption } from './encryption.ts'
 import type { ObjectStore } from './object-store.ts'
 import type { Condition } from './write-condition.ts'
 import type { RunStore, RunWrite } from './run-store.ts'
+import type { Query } from './sql-libraries.ts'
 import type { Staging } from './staging.ts'
 import type { SystemTime } from './system-time.ts'
 
@@ -69,6 +70,13 @@ export interface Engine {
    * minutes. It reports its errors to `background`. Unset if the engine needs no such call.
    */
   tidy?(): Promise<void>
+  /**
+   * Removes the values that were deleted or replaced by this revision from the log of changes, and from the engine's own files.
+   * A watch that is still before the revision gets `compacted`. Unset if only the server's operator can do that.
+   */
+  forgetHistory?(upTo: Revision): Promise<void>
+  /** Runs a statement in the engine's database, outside its schema. Set if programs can use that database too. */
+  readonly query?: Query
   /** Reads the last committed entry, whichever process wrote it. */
   get(key: string): Promise<Entry | undefined>
   /**

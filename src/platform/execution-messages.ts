@@ -54,6 +54,7 @@ export type FromReplayer =
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'output'; readonly item: OutputItem }
   | { readonly kind: 'accepted'; readonly input: Uint8Array }
+  | { readonly kind: 'receipt'; readonly database: string }
   | Timing
   /** The answer to `inspect`. */
   | { readonly kind: 'bodies'; readonly bodies: readonly RunningBody[] }

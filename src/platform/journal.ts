@@ -307,6 +307,7 @@ export interface RunOrigin {
   /** Greater than that of every former owner. */
   readonly fence: number
   readonly isEncrypted?: boolean
+  readonly tags?: readonly string[] | undefined
 }
 
 /**
@@ -548,6 +549,8 @@ export interface ExecutionEvents {
   onClaimNeeded?(): void
   /** A step with `cancellable: false` is pending beside a call, so only the function can tell when to cancel that child. */
   onCallsShielded?(): void
+  /** A `step.transaction` of a run with tags is about to write to the database with this name. */
+  onReceiptIn?(database: string): void
   /** All steps wait, but code may still be working. The execution gets no outcome and begins no step until `unpark`. */
   onParked?(wait: Suspension): void
   /** The function of a parked execution has asked for a step, or has ended. */

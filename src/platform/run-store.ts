@@ -401,6 +401,8 @@ export type QueueChange =
   | { readonly kind: 'hold'; readonly untilMs: number }
   /** Replaces what the rate of a group, or without one that of the queue, has counted. For a conversion or a restore. */
   | { readonly kind: 'restore-starts'; readonly group?: string | undefined; readonly starts: RecentStarts }
+  /** For an erasure: forgets the endings of these runs, and the starts and turns of these groups, in which no run waits. */
+  | { readonly kind: 'forget-runs'; readonly keys: readonly string[]; readonly groups: readonly string[] }
   /** Forgets all settings. Runs stay. */
   | { readonly kind: 'forget' }
 
@@ -431,10 +433,14 @@ export function hasLeftRoom({ runsMax }: Offer, claimed: { runs: readonly unknow
   return claimed.runs.length < runsMax || claimed.isExhausted === true
 }
 
+/** A run's further tags are inherited, and never change. Every store has room for them beyond the limit of a transaction. */
+const countedTagsMax = 10
+
 /** What a write counts towards `operationsPerTransactionMax`. A transaction within that limit fits every store. */
 export function operationsOf({ ifVersion, put, parts, removes }: RunWrite): number {
   const own = ifVersion === 0 ? 2 : 6
-  return (put === undefined && removes === undefined ? 0 : own + (put?.facts.tags?.length ?? 0)) + (parts?.length ?? 0)
+  const tags = Math.min(countedTagsMax, put?.facts.tags?.length ?? 0)
+  return (put === undefined && removes === undefined ? 0 : own + tags) + (parts?.length ?? 0)
 }
 
 export const sharedStepsPart = 'shared/steps'

@@ -108,7 +108,7 @@ export const methodsOf = {
     calls: { out: 1, in: 1, rd: 1, tryIn: 1, tryRd: 1, describe: 0, retry: 1, cancel: 1 },
     streams: { failed: 0 },
   },
-  runs: { calls: { cancel: 1, delete: 1, completeToken: 2 }, streams: { list: 0, search: 0 } },
+  runs: { calls: { cancel: 1, delete: 1, erase: 1, completeToken: 2 }, streams: { list: 0, search: 0 } },
   schedule: {
     writes: { schedule: ['pause', 'resume', 'reschedule', 'runNow', 'remove'] },
     calls: { pause: 0, resume: 0, reschedule: 1, runNow: 0, remove: 0, describe: 0 },

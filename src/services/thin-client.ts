@@ -13,7 +13,7 @@ import type { Participant } from '../store/participant.ts'
 import { stagingOf } from '../store/staged-rows.ts'
 import { StagedWrites } from '../store/staged-writes.ts'
 import type { SharedStoreParts } from './contents/shared-store.ts'
-import { sharedValues } from './contents/shared-values.ts'
+import { collectShared, sharedValues } from './contents/shared-values.ts'
 import type { PublishOptions, Topic } from './coordination/topics/interface.ts'
 import { checkTopic, outgoingOf, stagedPublishOf } from './coordination/topics/publishing.ts'
 import { DurableClient } from './durable/runs/client.ts'
@@ -70,7 +70,8 @@ export class ThinClient {
       onceInUse: (_: string, listener: () => void) => listener(),
     }
     this.#self = member
-    const contents = sharedValues({ engine, clock, crypto, hashes, openBucket, writer: member.address, warn })
+    const storeParts = { engine, clock, crypto, hashes, openBucket, writer: member.address, warn }
+    const contents = sharedValues(storeParts)
     const versions = new Versions(member, project, release)
     const queues = new QueuePaths(member, () => this.#root.get())
     this.runs = new DurableClient({
@@ -83,6 +84,7 @@ export class ThinClient {
       queueIdOf: (queue) => queues.idOf(pathOf('queue', queue)),
       knownQueueIdOf: async (queue) => await queues.knownIdOf(pathOf('queue', queue)),
       staged: () => Promise.resolve(this.#staged),
+      collectValues: () => collectShared(storeParts),
     })
     const appliers = runAppliers({ member, contents, starts: this.runs.starts })
     const translators = sqlTranslators({ member, starts: this.runs.starts, queueIdOf: (path) => queues.idOf(path) })

@@ -138,6 +138,9 @@ export class RunStoreModel {
         queue.starts.set(change.group, starts)
         return
       }
+      case 'forget-runs':
+        for (const group of change.groups) queue.starts.delete(group)
+        return
       case 'forget':
         this.state.queues.delete(id)
     }

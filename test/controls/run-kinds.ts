@@ -101,7 +101,7 @@ function runPiece(site: Site, { id, moment, deadlineMs }: Terms, form: RunForm):
     erase: () =>
       site.on(async (system) => {
         const key = await keyIn(system)
-        await (system.runs as unknown as { erase(filter: object): Promise<unknown> }).erase({ tag: id })
+        await system.runs.erase({ tag: id })
         for (const erased of [parent, form.isShared === true ? undefined : key])
           if (erased !== undefined) await assert.rejects(system.runs.get(erased).describe(), { code: 'run-unknown' })
       }),

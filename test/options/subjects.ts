@@ -295,6 +295,7 @@ export async function subjectsOf(
     Queue: ['key'],
     'Runs.cancel': [{ tag: 'unused' }],
     'Runs.delete': [{ tag: 'unused' }],
+    'Runs.erase': [{ tag: 'unused' }],
     Served: ['member'],
     'TupleSpace.cancel': ['all'],
     'TupleSpace.retry': ['all'],

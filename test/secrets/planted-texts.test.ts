@@ -118,7 +118,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
 
     it("an erasure leaves none of the customer's texts", async () => {
       const [site] = current()
-      await (site.access.caller.runs as unknown as { erase(filter: object): Promise<unknown> }).erase({ tag: erased })
+      await site.access.caller.runs.erase({ tag: erased })
       const findings = await site.search({ collects: true })
       assertNotFound(findings, site.all.filter(isErased), isCurrent)
       assertFound(

@@ -45,5 +45,5 @@ export async function noteOwners(system: System, names: readonly string[]): Prom
 /** The name of the detached program that a run is, or whose item or child it is. */
 export function programNameOf({ key, module, parent, tags }: RunSummary): string | undefined {
   if (module !== workModuleOf(workName)) return undefined
-  return tags?.includes(workName) === true ? key : (parent ?? key).replace(/\/\d+$/, '')
+  return parent === undefined && tags?.includes(workName) === true ? key : (parent ?? key).replace(/\/\d+$/, '')
 }

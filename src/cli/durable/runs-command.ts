@@ -426,12 +426,15 @@ async function changeAll(system: System, options: Options): Promise<number | voi
     await printRuns(pages, options)
     return noteLeftOut(unchanged)
   }
-  const found: Pick<RunSummary, 'key'>[] = []
+  const listed: string[] = []
   const programs: string[] = []
   for await (const page of pages) {
-    for (const { key } of page) found.push({ key })
+    for (const { key } of page) listed.push(key)
     programs.push(...programsAffected(page, options))
   }
+  const { withoutAwaitedHeirs } = await import('../../services/durable/runs/client.ts')
+  const tag = (options.cancel ?? options.retry) ? options.tag : undefined
+  const found = (await withoutAwaitedHeirs(system.internals.member.engine, listed, tag)).map((key) => ({ key }))
   const reachesColleague = await noteOwners(system, programs)
   for (const run of unchanged) printChange(run.key, run, options)
   await noteUndos(

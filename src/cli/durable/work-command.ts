@@ -5,6 +5,7 @@ import { checkCommand } from './work-check-command.ts'
 import { journalsCommand } from './journals-command.ts'
 import { damagedCommand } from './damaged.ts'
 import { discardCommand } from './discard-command.ts'
+import { eraseCommand } from './erase-command.ts'
 import { moveCommand } from './move.ts'
 import { objectsCommand } from './objects-command.ts'
 import { pauseCommand, resumeCommand } from './pause.ts'
@@ -36,6 +37,7 @@ export const workCommand: CommandDefinition = {
     rerunCommand,
     sendCommand,
     undosCommand,
+    eraseCommand,
     objectsCommand,
     queuesCommand,
     schedulesCommand,

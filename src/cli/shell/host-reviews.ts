@@ -92,7 +92,8 @@ async function peopleOf(system: System): Promise<string[]> {
   const { findDetached } = await import('../../services/detached/inspect.ts')
   const people = new Set([personName(), ...system.members().flatMap((entry) => (isDaemon(entry) ? entry.user : []))])
   let count = 0
-  for await (const { key } of system.runs.list({ tag: detachedWork })) {
+  for await (const { key, parent } of system.runs.list({ tag: detachedWork })) {
+    if (parent !== undefined) continue
     if (people.size > 1 || ++count > programsReadMax) break
     const found = await findDetached(system, key)
     if (found?.program.submitter !== undefined) people.add(personOf(found.program))

@@ -3,7 +3,7 @@ import { messageOf } from '../../base/thrown.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
 import type { KeptRun, UnchangedRun } from '../../services/durable/run-types.ts'
 
-export type Reason = UnchangedRun['reason'] | Exclude<KeptRun['reason'], 'fork' | 'shared'> | 'removed'
+export type Reason = UnchangedRun['reason'] | Exclude<KeptRun['reason'], 'fork' | 'shared' | 'ancestor'> | 'removed'
 export interface Unchanged {
   readonly reason: Reason
   readonly canForce?: boolean

@@ -104,7 +104,8 @@ async function deleteRun(
   const preview = new Deletion(member.engine, { waivedBy, onWouldDelete: () => undefined })
   for (const deletion of [preview, new Deletion(member.engine, { waivedBy })]) {
     await deletion.deleteRun(key)
-    for (const { reason } of deletion.result.kept) if (reason !== 'fork' && reason !== 'shared') return { reason }
+    for (const { reason } of deletion.result.kept)
+      if (reason !== 'fork' && reason !== 'shared' && reason !== 'ancestor') return { reason }
   }
   return true
 }

@@ -1,6 +1,7 @@
 /** The operations on runs in the view Work: their list, and changes of one run or of many. */
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { listOf, objectOf, oneOf, optional, wholeNumber } from '../../kernel/schemas.ts'
+import { withoutAwaitedHeirs } from '../../services/durable/runs/client.ts'
 import { onlyTagOf } from '../../services/durable/runs/read/inspect.ts'
 import { type Exclusion, exclusions } from '../../services/durable/run-types.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
@@ -77,7 +78,11 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           system.internals.member.engine,
           {
             action: given.action,
-            find: async (outcome) => keysToChange(await finder.findAll(filter), confirmed, given, outcome),
+            async find(outcome) {
+              const keys = keysToChange(await finder.findAll(filter), confirmed, given, outcome)
+              const isPassedOn = given.action === 'cancel' || given.action === 'retry'
+              return isPassedOn ? await withoutAwaitedHeirs(system.internals.member.engine, keys, filter.tag) : keys
+            },
             act: (key) => act(key).catch(unlessRemoved),
             ...(takesDescendants(given) && { actOnAll }),
           },

@@ -24,6 +24,7 @@ import type {
   WatchOptions,
   ObjectSpace,
 } from '../../platform/engine.ts'
+import type { Query } from '../../platform/sql-libraries.ts'
 import { type ClockStep, stepText, type SystemTime } from '../../platform/system-time.ts'
 import { EngineThread, type News } from '../engine-thread.ts'
 import { ThreadedEngine } from '../threaded-engine.ts'
@@ -31,6 +32,7 @@ import { parsePostgresAddress, type PoolerLocation } from './connection/postgres
 import { inheritedLeases } from './system/copy-facts.ts'
 import type { Database, IdleClosing } from './connection/database.ts'
 import { logKeptMs } from './system/engine-sql.ts'
+import { forgetLog, queryIn } from './erasing.ts'
 import { objectSpaceOf } from './object-space.ts'
 import { ObjectTable } from './object-table.ts'
 import { Outages } from './connection/outage-warnings.ts'
@@ -111,6 +113,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
   readonly objectStore: ObjectTable
   readonly objectSpace: ObjectSpace
   readonly staging: StagingTable
+  readonly query: Query
   readonly time: SystemTime
   readonly #writing: Database
   readonly #system: StoredSystem
@@ -136,6 +139,7 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
       outages.onRejected = reportAs(this, 'write to the database')
     }
     this.database = database
+    this.query = queryIn(database)
     this.time = timeOfSystem(systemId)
     this.objectStore = new ObjectTable(database)
     this.objectSpace = objectSpaceOf(database)
@@ -243,6 +247,10 @@ export class PostgresEngine extends ThreadedEngine implements Engine {
 
   async endClients(): Promise<void> {
     await this.database.query('call @.end_clients()')
+  }
+
+  forgetHistory(upTo: Revision): Promise<void> {
+    return forgetLog(this.database, upTo)
   }
 
   onServerStarted(listener: () => void): void {

@@ -685,9 +685,29 @@ begin
   where bytes >= 2097152;
   up_to := coalesce(full_at, up_to);
   delete from @.log where revision between done and up_to;
-  delete from @.commits where revision >= done and revision < up_to;
+  -- "forget" leaves earlier commits, for the rare calls that keep no revisions.
+  delete from @.commits where revision >= case when kept_revisions = 0 then 0 else done end and revision < up_to;
   update @.system set compacted = up_to;
   return taken = 200 or full_at is not null;
+end $$;
+
+-- Removes a part of the log up to a revision, however young it is. Returns whether more is left. The commits lose only
+-- their answers, since their rows keep a request that is still on its way from committing late or twice.
+create function @.forget(wanted bigint) returns bool language plpgsql set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off
+set enable_memoize = off set enable_sort = off set jit = off set plan_cache_mode = force_generic_plan set search_path = pg_catalog, pg_temp as $$
+declare
+  done bigint;
+  up_to bigint;
+begin
+  perform pg_advisory_xact_lock(1128354373, '@.kv'::regclass::oid::int);
+  done := (select compacted from @.system);
+  select coalesce(max(revision), done)
+  into up_to
+  from (select revision from @.commits where revision > done and revision <= wanted order by revision limit 200) oldest;
+  delete from @.log where revision between done and up_to;
+  update @.commits set answer = null where revision between done and up_to and answer is not null;
+  update @.system set compacted = up_to;
+  return up_to > done;
 end $$;
 
 create function @.page(first_key bytea, end_key bytea, page_size bigint) returns bytea language plpgsql stable as $$
@@ -2690,6 +2710,7 @@ declare
   reviews_slots bool;
   has_own bool;
   woken @.lanes[];
+  forgotten bytea[];
 begin
   effects.version := nextval('@.run_versions');
   effects.answer := null;
@@ -2704,6 +2725,21 @@ begin
       return effects;
     when 'pause' then
       update @.queues set paused_until_ms = greatest(paused_until_ms, given.paused_until_ms) where id = given.id;
+      return effects;
+    when 'forget-runs' then
+      forgotten := array(select jsonb_array_elements_text(change -> 'keys')::bytea);
+      delete from @.endings where queue = given.id and key = any(forgotten);
+      forgotten := array(
+        select name::bytea
+        from jsonb_array_elements_text(change -> 'groups') name
+        where not exists (
+          select from @.heads head, @.lanes lane
+          where head.group_id = name::bytea and head.age is not null and lane.queue = given.id and lane.id = head.lane
+        )
+      );
+      delete from @.heads where group_id = any(forgotten) and age is null;
+      delete from @.tallies
+      where queue = given.id and group_id = any(forgotten) and (running, interrupted, kept) = (0, 0, 0);
       return effects;
     when 'resume' then
       update @.queues set paused_until_ms = null where id = given.id;

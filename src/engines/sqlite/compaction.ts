@@ -5,7 +5,14 @@
  * It works in small commits, which fit into the reserve of a full disk. The table `compaction` has the latest round, so
  * that it does not matter how long each process lives.
  */
-import { compactionMs, freeBytesKeptMin, freeShareKeptMax, rewrittenBytesMax, shrunkPagesMax } from './sqlite-bounds.ts'
+import {
+  compactionMs,
+  freeBytesKeptMin,
+  freeShareKeptMax,
+  rewrittenBytesMax,
+  rewrittenInMemoryBytesMax,
+  shrunkPagesMax,
+} from './sqlite-bounds.ts'
 import type { Connection } from './state-connection.ts'
 import type { Room } from './disk-room.ts'
 import { countersOf, Store } from './key-tables.ts'
@@ -36,7 +43,9 @@ const createRounds = `CREATE TABLE IF NOT EXISTS compaction (
   was_full INTEGER NOT NULL
 )`
 const selectRound = 'SELECT at_ms AS atMs, sequence, old_sequence AS oldSequence, was_full AS wasFull FROM compaction'
+const selectLastChange = 'SELECT sequence FROM changes WHERE revision <= ? ORDER BY sequence DESC LIMIT 1'
 const replaceRound = 'INSERT OR REPLACE INTO compaction VALUES (1, ?, ?, ?, ?)'
+const vacuum = 'PRAGMA auto_vacuum = INCREMENTAL; VACUUM'
 const selectSpace = `SELECT (page_count - freelist_count) * page_size AS usedBytes, freelist_count * page_size AS freeBytes,
   auto_vacuum AS autoVacuum FROM pragma_page_count, pragma_freelist_count, pragma_page_size, pragma_auto_vacuum`
 
@@ -78,9 +87,34 @@ export class Compaction {
     const isTrimmed = new Store(this.#connection).trimUpTo(oldSequence)
     if (!isTrimmed && shrinks) database.exec(`PRAGMA incremental_vacuum(${shrunkPagesMax})`)
     database.exec('COMMIT')
-    if (!isTrimmed && this.#canRewrite(space)) database.exec('PRAGMA auto_vacuum = INCREMENTAL; VACUUM')
+    if (!isTrimmed && this.#canRewrite(space)) database.exec(vacuum)
     this.#isUnderWay = isTrimmed || shrinks
     return this.#isUnderWay
+  }
+
+  /** Removes a batch of the changes up to a revision. Call it after BEGIN; it commits. False if none was left. */
+  trim(upTo: number): boolean {
+    const last = this.#connection.statement(selectLastChange).get(upTo)?.['sequence']
+    const isTrimmed = last !== undefined && new Store(this.#connection).trimUpTo(Number(last))
+    this.#connection.database.exec('COMMIT')
+    return isTrimmed
+  }
+
+  /**
+   * Writes the file again from its rows. Nothing less removes deleted bytes from the pages that SQLite has split or used again.
+   * Call it under the write lock, outside a transaction. False if the disk has no room for it.
+   */
+  rewrite(): boolean {
+    const { database } = this.#connection
+    const { usedBytes } = spaceOf(this.#connection)
+    if (!this.#room.fitsBriefly(usedBytes)) return false
+    if (usedBytes > rewrittenInMemoryBytesMax) database.exec('PRAGMA temp_store = FILE')
+    try {
+      database.exec(vacuum)
+    } finally {
+      database.exec('PRAGMA temp_store = MEMORY')
+    }
+    return true
   }
 
   #lastRound(): Round {

@@ -28,6 +28,10 @@ export const freeBytesKeptMin = 16 * mebibyte
 export const freeShareKeptMax = 1 / 4
 /** An older file without `auto_vacuum` must be rewritten once before it can shrink. That blocks all writers, so it must be small. */
 export const rewrittenBytesMax = 16 * mebibyte
+/** An erasure rewrites a file of any size. One above this goes through a temporary file instead of memory. */
+export const rewrittenInMemoryBytesMax = 64 * mebibyte
+/** An erasure waits this long for readers to leave SQLite's log, and then continues in a copy of the state. */
+export const erasureWaitMsMax = 2_000
 
 /** How much a watch reads at once. A transaction is never split, so a large one may exceed this. */
 export const pulledChangesMax = 256

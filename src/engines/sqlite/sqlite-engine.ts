@@ -10,6 +10,7 @@ import type { Engine, Entry, LeaseId, Listing, ListOptions, WatchBatch, WatchOpt
 import type { Done } from '../../platform/apply-transaction.ts'
 import { type CheckedTransaction, checkKey } from '../../platform/checked-transaction.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
+import type { Revision } from '../../base/identifiers.ts'
 import type { Signal } from '../../base/signal.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { EngineThread, errorOf, type News } from '../engine-thread.ts'
@@ -103,6 +104,11 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
       return from === undefined ? this.#reader.lastSequence() + 1 : this.#reader.sequenceOf(from)
     }
     return this.#watches.open(locate, prefix, options)
+  }
+
+  async forgetHistory(upTo: Revision): Promise<void> {
+    this.checkOpen()
+    await this.thread.ask({ kind: 'forget-history', upTo }, 0, () => undefined)
   }
 
   protected commit<Result>(

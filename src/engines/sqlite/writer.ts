@@ -13,7 +13,14 @@ import { isSameProcess, type ProcessIdentity } from '../../os/process-life.ts'
 import { realDateMs } from '../../os/own-reading.ts'
 import { monotonicMs } from '../monotonic.ts'
 import { type Answer, errorOf, type Failure, reportFromThread, type RequestedTask } from '../engine-thread.ts'
-import { compactionSliceMs, lockWaitMsMax, logFileWaitMsMax, stalledMs, switchHoldMs } from './sqlite-bounds.ts'
+import {
+  compactionSliceMs,
+  erasureWaitMsMax,
+  lockWaitMsMax,
+  logFileWaitMsMax,
+  stalledMs,
+  switchHoldMs,
+} from './sqlite-bounds.ts'
 import type { CommitBells } from './commit-bells.ts'
 import { Compaction, spaceOf } from './compaction.ts'
 import type { Connection } from './state-connection.ts'
@@ -49,6 +56,16 @@ export interface Committed {
 type AnswerListener = (answers: readonly Answer[]) => void
 
 const tooManyLeases = refusal('try-again', 'the system has too many leases')
+const logInUse = refusal(
+  'engine-failed',
+  'another process keeps reading the log of the state file',
+  'End that process, such as a backup or a shell of SQLite.',
+)
+const noRoomToRewrite = refusal(
+  'disk-full',
+  'the disk has no room to rewrite the state file',
+  'Free twice the size of that file.',
+)
 const leaseLost = refusal('lease-lost', 'the lease has ended')
 
 export class Writer {
@@ -160,12 +177,44 @@ export class Writer {
     if ('code' in outcome) this.#warn(outcome)
     else if (outcome.answers.some((answer) => answer.kind === 'failed' && answer.failure === diskFull))
       this.#warn(diskFull)
-    const committed = 'code' in outcome ? this.#fail(tasks, outcome) : outcome
+    const committed = 'code' in outcome ? this.#fail(tasks, outcome) : this.#withHistoryForgotten(tasks, outcome)
     onAnswers?.(committed.answers)
-    if (committed === outcome && !this.#hasFailedSync) this.#shortenLogFile()
+    if (!('code' in outcome) && !this.#hasFailedSync) this.#shortenLogFile()
     const endedMs = monotonicMs()
     if (endedMs - startedMs > stalledMs) this.#leases.onStalled(endedMs)
     return committed
+  }
+
+  /** That work needs commits of its own, so it follows the commit of its group. */
+  #withHistoryForgotten(tasks: readonly Task[], committed: Committed): Committed {
+    if (!tasks.some(forgetsHistory)) return committed
+    const failure = this.#forgetHistory(Math.max(...tasks.filter(forgetsHistory).map(({ upTo }) => upTo)))
+    if (failure === undefined) return committed
+    const answers = tasks.map((task, at) =>
+      forgetsHistory(task) ? { kind: 'failed', failure } : committed.answers[at],
+    )
+    return { ...committed, answers: answers as Answer[] }
+  }
+
+  /** If the others switch to a copy meanwhile, that has only the rows, like the rewritten file. */
+  #forgetHistory(upTo: number): Failure | undefined {
+    try {
+      for (;;) {
+        if (!this.#begin('FULL')) return lockHeld(this.#rescue.obstacle)
+        if (!this.#compaction.trim(upTo)) break
+        this.#unlock()
+        this.#shortenLogFile()
+      }
+      const isRewritten = this.#compaction.rewrite()
+      this.#unlock()
+      if (!isRewritten) return noRoomToRewrite
+      if (this.#priority.take(() => this.#logFile.tryEmpty(), erasureWaitMsMax)) return undefined
+      const { path } = this.#connection
+      this.#leaveLogFile()
+      return this.catchUp() ?? (this.#connection.path === path ? logInUse : undefined)
+    } catch (error) {
+      return this.#rollBack(isBusy(error) ? lockHeld(undefined) : this.#explain(error, 'no'))
+    }
   }
 
   /** Each run has pages in several indexes, so the reserve of a full disk holds the removal of only a few hundred. */
@@ -319,6 +368,8 @@ export class Writer {
         const result = this.#runs.execute(task.request)
         return { kind: 'done', succeeded: true, wrote: store.revision > before, revision: store.revision, result }
       }
+      case 'forget-history':
+        return this.#done()
       case 'grant-lease':
         return this.#leases.grant(task.id, task.ttlMs, nowMs)
           ? this.#done()
@@ -418,6 +469,10 @@ export class Writer {
 
 function isDiskFull(outcome: Committed | Failure): boolean {
   return 'code' in outcome && outcome.code === 'disk-full'
+}
+
+function forgetsHistory(task: Task): task is Extract<Task, { kind: 'forget-history' }> {
+  return task.kind === 'forget-history'
 }
 
 function removesRuns(task: Task): boolean {

@@ -69,6 +69,7 @@ export type AuditAct =
   | 'skipped'
   | 'replayed'
   | 'purged'
+  | 'erased'
   | 'signalled'
   | 'moved'
   | 'frozen'
@@ -168,6 +169,20 @@ export class Audit {
         await engine.transact({ then: [this.#put(key, { ...record, failed: code })] })
       },
     }
+  }
+
+  /**
+   * Records a long act, whose row says that it has failed as `unfinished` until the returned function has replaced it.
+   * @throws CardumenError like `record`.
+   */
+  async begin(note: AuditNote): Promise<(end: Pick<AuditRecord, 'name' | 'failed'>) => Promise<void>> {
+    const key = this.#nextKey(1)
+    const record = this.#recordOf(note)
+    const write = async (end: Pick<AuditRecord, 'name' | 'failed'>): Promise<void> => {
+      await this.#options.engine.transact({ then: [this.#put(key, { ...record, ...end })] })
+    }
+    await write({ failed: 'unfinished' })
+    return write
   }
 
   /** Yields the records, newest first. Reads all rows before the first one: a few megabytes. */

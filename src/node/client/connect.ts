@@ -125,6 +125,7 @@ export function connect(options: ConnectOptions = {}): ThinSystem {
       get: (key) => handleOf(key, opened) as RunHandle<never>,
       cancel: async (runs, given) => await (await opened(given)).runs.cancel(runs, given),
       delete: async (runs, given) => await (await opened(given)).runs.delete(runs, given),
+      erase: async (runs, given) => await (await opened(given)).runs.erase(runs, given),
       completeToken: async (token, value, given) => await (await opened(given)).runs.completeToken(token, value, given),
       async *search(search) {
         yield* (await opened(search)).runs.search(search)

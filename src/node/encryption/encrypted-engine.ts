@@ -23,7 +23,16 @@ import type { KeyRing } from './key-ring.ts'
 /** These parts of an engine neither take nor return a value of a user. `objectStore` gets large values that are encrypted already. */
 type WithoutValues =
   | ('systemId' | 'failure' | 'background' | 'lastError' | 'isRemote' | 'writeCount' | 'time' | 'measureTime' | 'tidy')
-  | ('objectStore' | 'objectSpace' | 'delete' | 'deleteWhileFull' | 'untilChanged' | 'endClients')
+  | (
+      | 'objectStore'
+      | 'objectSpace'
+      | 'delete'
+      | 'deleteWhileFull'
+      | 'untilChanged'
+      | 'endClients'
+      | 'forgetHistory'
+      | 'query'
+    )
   | ('grantLease' | 'inheritedLeases' | 'onServerStarted' | 'endLeaseOfDead' | 'suspect')
   | ('close' | typeof Symbol.asyncDispose)
 

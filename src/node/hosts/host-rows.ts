@@ -13,6 +13,7 @@ import { isDaemon, type Tags } from '../../kernel/member-role.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import { checked, listOf, objectOf, oneOf, optional, type Schema, text, wholeNumber } from '../../kernel/schemas.ts'
 import type { Condition, Engine, Entry, LeaseId, Operation } from '../../platform/engine.ts'
+import { enrolledHostPrefix } from '../../services/contents/interface.ts'
 import { drainedPrefix, readDrainedHosts } from '../../services/members/drained-hosts.ts'
 import { checkedJson } from '../local/checked-json.ts'
 
@@ -60,7 +61,7 @@ export class Rows<Value> {
 const word = text(256)
 const tags = checked('an object', (value): value is Tags | null => typeof value === 'object')
 export const hostRows = new Rows(
-  'host/',
+  enrolledHostPrefix,
   objectOf({
     id: word,
     site: optional(word),

@@ -37,6 +37,15 @@ export async function changeQueue(
   }
 }
 
+async function rowsOfGroups(keys: Keys, id: string, groups: ReadonlySet<string>): Promise<string[]> {
+  if (groups.size === 0) return []
+  const rows = Array.from(groups, (group) => below(prefixes.starts, id) + group)
+  const prefix = below(prefixes.turn, id)
+  for await (const turns of pagesOf(keys, prefix))
+    for (const { key } of turns) if (groups.has(key.slice(key.indexOf('/', prefix.length) + 1))) rows.push(key)
+  return rows
+}
+
 async function transactionOf(keys: Keys, id: string, change: QueueChange): Promise<Transaction> {
   const fence = put(below(prefixes.fence, id), emptyRow)
   switch (change.kind) {
@@ -48,6 +57,9 @@ async function transactionOf(keys: Keys, id: string, change: QueueChange): Promi
       const row: StartsRow = { starts: change.starts }
       return { then: [fence, put(below(prefixes.starts, id) + (change.group ?? wholeQueue), encodeRow(row))] }
     }
+    case 'forget-runs':
+      // An ending is removed with its run.
+      return { then: (await rowsOfGroups(keys, id, new Set(change.groups))).map(deletion) }
     case 'forget': {
       const sections = [prefixes.fence, prefixes.queue, prefixes.group, prefixes.starts, prefixes.ending]
       return { then: sections.map((section) => prefixDeletion(below(section, id))) }

@@ -11,6 +11,7 @@ import { incarnationOf } from '../../base/identifiers.ts'
 import { Lazy } from '../../base/lazy.ts'
 import { checkCount, checkNumber } from '../../base/option-checks.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
+import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
 import type { Member } from '../../kernel/member.ts'
 import { inUseMark } from '../../kernel/ports/server-rows.ts'
@@ -21,6 +22,7 @@ import { Scanner } from '../../store/scanner.ts'
 import { blockBytes } from '../members/content-operations.ts'
 import { collect, wasJustCollected } from './collect.ts'
 import type { collectObjects } from './collect-objects.ts'
+import { collectOnOtherHosts, uncollectedAfter } from './prompt-collection.ts'
 import { Copies, copiesDefault } from './content-copies.ts'
 import { cacheBytesMax, DiskCache } from './disk-cache.ts'
 import { checkDigest, Draft, draftsFolder } from './draft.ts'
@@ -44,10 +46,12 @@ import {
   type ReadOptions,
   sharedStoreFeature,
   sizeOfBlock,
+  type Uncollected,
 } from './interface.ts'
 import { LayerReader } from './layers.ts'
 import { asCardumenError, LocalStore, type Staged, sumsName, throwIfCancelled } from './local-store.ts'
 import type { Location } from './object-rows.ts'
+import { ownEntry } from './peers.ts'
 import { claimSweep, type SweepTurn } from './sweep-turns.ts'
 import { contentMissing, Reader } from './content-reader.ts'
 import type { SharedStore, SharedStoreParts } from './shared-store.ts'
@@ -67,6 +71,8 @@ const firstUpkeepMs = 1_000
 export const upkeepMs = 600_000
 /** A larger content must be read in ranges, or as a stream. */
 const readAllBytesMax = 2 ** 31
+/** This file has the id of the latest request for which a member has collected the folder. */
+const requestStampName = 'collected-for'
 
 /** The bytes of a file that is being written. */
 export type OpenDraft = Draft | Upload
@@ -162,14 +168,19 @@ export class Contents implements Values {
     return await this.#add(bytes, holder, signal)
   }
 
-  async #add(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference> {
+  async #add(
+    bytes: Uint8Array,
+    holder: string,
+    signal?: Signal,
+    labels?: readonly string[],
+  ): Promise<ContentReference> {
     const sizeBytes = bytes.length
     const { engine, clock } = this.#member
     const referenceRow = (digest: string, isStored: boolean): Operation[] => [
       {
         kind: 'put',
         key: referenceKey(digest, holder),
-        value: encodeReference({ sizeBytes, atMs: clock.wallMs(), isStored }),
+        value: encodeReference({ sizeBytes, atMs: clock.wallMs(), isStored, labels }),
       },
     ]
     try {
@@ -445,6 +456,26 @@ export class Contents implements Values {
     await this.cache?.sweep()
   }
 
+  /** Removes what has no reference from the shared stores and from every host, now. Resolves to where that has failed. */
+  async collectEverywhere(signal: Signal): Promise<Uncollected[]> {
+    const id = this.#member.crypto.randomBytes(16).toHex()
+    const host = ownEntry(this.#member)?.host ?? 'this host'
+    const here = await uncollectedAfter({ kind: 'host', name: host }, this.collectFor(id))
+    const elsewhere = await collectOnOtherHosts(this.#member, id, signal)
+    if (!this.#isShared && !(await this.#hasBecomeShared())) return [...here, ...elsewhere]
+    const store = { kind: 'store', name: await this.currentStore() } as const
+    return [...here, ...elsewhere, ...(await uncollectedAfter(store, this.#upkeepOfStore()))]
+  }
+
+  /** Removes this host's files that have no reference, unless a member with the same folder has done so for this request. */
+  async collectFor(requestId: string): Promise<void> {
+    if (!this.files.isUsed()) return
+    const stamp = await this.files.read(requestStampName)
+    if (stamp !== undefined && fromUtf8(stamp) === requestId) return
+    await this.#collectOnHost()
+    await this.files.write(requestStampName, toUtf8(requestId)).catch(asCardumenError)
+  }
+
   /** For a copy of a database: stores the contents that it has inherited in objects of its own, and counts them. */
   async detach(): Promise<{ readonly copied: number; readonly lost: number }> {
     return await (await import('./collect-objects.ts')).detachObjects(this.#member, await this.#shared.get())
@@ -468,13 +499,19 @@ export class Contents implements Values {
 
   async #upkeepOfHost(): Promise<void> {
     if (this.#isShared && !this.files.isUsed()) return
+    const failure = await this.#collectOnHost()
+    if (failure !== undefined) throw failure
+  }
+
+  /** Resolves to the error of a second copy that could not be made. */
+  async #collectOnHost(): Promise<CardumenError | undefined> {
     let failure: CardumenError | undefined
     await collect(this.#member, this.local, async (referenceRows) => {
       const digests = new Set(referenceRows.flatMap(({ digest, isFile }) => (isFile === true ? [] : digest)))
       // A host that refuses copies must not keep this one from freeing space.
       failure ??= await this.#copies.replenish([...digests]).then(() => undefined, asCardumenError)
     })
-    if (failure !== undefined) throw failure
+    return failure
   }
 
   #withReference(options: Pick<CommitOptions, 'holder' | 'rowsOf'>): CommitOptions['rowsOf'] {

@@ -26,7 +26,8 @@ import type { SweepTurn } from './sweep-turns.ts'
 /** Each may hold three parts in memory. */
 const copiesInFlightMax = 4
 
-type Collector = Pick<Member, 'engine' | 'clock' | 'endError' | 'members'>
+/** A thin client does not know the members. */
+type Collector = Pick<Member, 'engine' | 'clock' | 'endError'> & Partial<Pick<Member, 'members'>>
 
 /** A store that fails is not asked again in this pass, and its error is thrown at the end. */
 export async function collectObjects(member: Collector, shared: SharedStore, turn?: SweepTurn): Promise<void> {
@@ -43,7 +44,7 @@ export async function collectObjects(member: Collector, shared: SharedStore, tur
   const removeIfAbandoned = async (entry: Entry): Promise<void> => {
     const { writer, atMs, replacedFor, ...loose } = decodeLoose(entry)
     if (replacedFor !== undefined && atMs !== undefined) return
-    const hasLeft = writer !== undefined && !member.members().some(({ address }) => address === writer)
+    const hasLeft = writer !== undefined && member.members?.().every(({ address }) => address !== writer) === true
     if (atMs === undefined || Math.abs(clock.wallMs() - atMs) >= (hasLeft ? graceMs : draftLifeMs))
       await remove(entry, loose)
   }

@@ -11,6 +11,7 @@ import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
 import { toUtf8 } from '../../base/text.ts'
+import { entriesAt } from '../../kernel/engine-rows.ts'
 import { isDigest } from '../../platform/content-files.ts'
 import type { Condition, Engine, Entry, Operation } from '../../platform/engine.ts'
 import { parseRowName } from '../../platform/run-store.ts'
@@ -28,6 +29,9 @@ export const referencePrefix = 'content/'
  * remove each other's objects.
  */
 export const objectRowPrefix = 'content-object/'
+export const locationPrefix = `${objectRowPrefix}at/`
+/** The rows of the enrolled hosts, whether they are up or down. */
+export const enrolledHostPrefix = 'host/'
 /** Marked as in use when a system first chooses a store. */
 export const sharedStoreFeature = 'shared-store'
 export const choiceKey = 'content-store/choice'
@@ -85,6 +89,15 @@ export interface ReferenceRow extends ContentReference {
   readonly isFile?: boolean
   /** Of a retained reference that a sweep has written: the revision of the reference that it has replaced. */
   readonly replacedRevision?: number
+  /** The `labelOf` each tag of the holder's run, by which an erasure finds the value after the run has gone. */
+  readonly labels?: readonly string[] | undefined
+}
+
+/** A host or a shared store that may still have contents without a reference. */
+export interface Uncollected {
+  readonly kind: 'host' | 'store'
+  readonly name: string
+  readonly message: string
 }
 
 /**
@@ -201,18 +214,20 @@ export function encodeReference({
   atMs,
   isStored,
   isFile,
+  labels,
 }: Omit<ReferenceRow, 'digest' | 'holder'>): Uint8Array {
+  if (labels !== undefined) return encodeFields([sizeBytes, atMs, isStored, isFile === true, null, labels])
   return encodeFields([sizeBytes, atMs, isStored, ...(isFile === true ? [true] : [])])
 }
 
-type PackedReference = [number, number, number, boolean, boolean?, number?]
+type PackedReference = [number, number, number, boolean, boolean?, (number | null)?, string[]?]
 
 /** Undefined for a row that a newer version or another program wrote. */
 export function decodeReference({ key, value }: Pick<Entry, 'key' | 'value'>): ReferenceRow | undefined {
   const digest = key.split('/', 2)[1]
   if (!key.startsWith(referencePrefix) || !isDigest(digest)) return undefined
   try {
-    const [, sizeBytes, atMs, isStored, isFile = false, replacedRevision] = decodeFields({
+    const [, sizeBytes, atMs, isStored, isFile = false, replacedRevision, labels] = decodeFields({
       key,
       value,
     }) as PackedReference
@@ -224,7 +239,8 @@ export function decodeReference({ key, value }: Pick<Entry, 'key' | 'value'>): R
       atMs,
       isStored,
       isFile,
-      ...(replacedRevision !== undefined && { replacedRevision }),
+      ...(typeof replacedRevision === 'number' && { replacedRevision }),
+      ...(Array.isArray(labels) && { labels }),
     }
   } catch {
     return undefined
@@ -233,18 +249,16 @@ export function decodeReference({ key, value }: Pick<Entry, 'key' | 'value'>): R
 
 /** Replaces the reference of a value that is superseded or has expired by a retained one. */
 export function retentionOf(
-  { digest, sizeBytes }: ContentReference,
+  { digest, sizeBytes, labels }: ContentReference & Pick<ReferenceRow, 'labels'>,
   holder: string,
   nowMs: number,
   replacedRevision?: number,
 ): Operation[] {
   // It does not count as stored, so backups, checks and the collector of files leave it out.
-  const value = encodeFields([
-    sizeBytes,
-    nowMs,
-    false,
-    ...(replacedRevision === undefined ? [] : [false, replacedRevision]),
-  ])
+  const fields: unknown[] = [sizeBytes, nowMs, false]
+  if ((replacedRevision ?? labels) !== undefined) fields.push(false, replacedRevision ?? null)
+  if (labels !== undefined) fields.push(labels)
+  const value = encodeFields(fields)
   return [
     { kind: 'put', key: referenceKey(digest, retainedPrefix + ownerOf(holder)), value },
     { kind: 'delete', key: referenceKey(digest, holder) },
@@ -261,6 +275,17 @@ export function ownerOf(holder: string): string {
   const run = parseRowName(holder)?.key ?? /^durable\/ended\/~replaced\.[^/]*\/(.*)$/s.exec(holder)?.[1]
   if (run !== undefined) return hashOf(`run ${run}`)
   return hashOf(/^(?:object\/data|memory-block)\/[^/]+\//.exec(holder)?.[0] ?? holder)
+}
+
+/** Stands for a tag in the rows that may outlive its runs. */
+export function labelOf(tag: string): string {
+  return hashOf(`tag ${tag}`)
+}
+
+/** Whether any of these contents is in no shared store. */
+export async function isAnyOnDisks(engine: Engine, digests: readonly string[]): Promise<boolean> {
+  const keys = [...new Set(digests)].map((digest) => locationPrefix + digest)
+  return (await entriesAt(engine, keys)).length < keys.length
 }
 
 /**

@@ -11,9 +11,9 @@
  */
 import type { Condition, Entry, Operation } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../store/row-formats.ts'
-import { type ContentReference, objectRowPrefix } from './interface.ts'
+import { type ContentReference, locationPrefix, objectRowPrefix } from './interface.ts'
 
-export const locationPrefix = `${objectRowPrefix}at/`
+export { locationPrefix }
 export const loosePrefix = `${objectRowPrefix}loose/`
 export const originsKey = 'content-store/origins'
 export const sweptKey = 'content-store/swept'

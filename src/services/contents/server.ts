@@ -36,6 +36,7 @@ export function contentHandlers(contents: Contents): Handlers<typeof contentOper
     checkContent: (digest, { signal }) => local.check(digest, signal),
     fetchContent: ({ digest, sizeBytes, ...options }, { signal }) =>
       contents.pull({ digest, sizeBytes }, { ...options, signal }),
+    collectContents: (requestId) => contents.collectFor(requestId),
     dropContent: ({ digest, fence }) => contents.drop(digest, fence as readonly Condition[]),
   }
 }

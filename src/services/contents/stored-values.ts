@@ -8,28 +8,29 @@ import type { Signal } from '../../base/signal.ts'
 import type { Crypto } from '../../platform/crypto.ts'
 import { decrypted, hasUserValues } from '../../platform/encryption.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { checkValueSize, type ContentReference, inlineBytesMax, type StoredValue } from './interface.ts'
+import { checkValueSize, type ContentReference, inlineBytesMax, labelOf, type StoredValue } from './interface.ts'
 
 export interface Values {
   /**
    * Returns what to put in a row: small bytes as they are, otherwise a reference to a content that is in the shared store,
    * or synced on this host and on a second one if there is one. It can be repeated after any error.
    * @param holder - the key of a row; the content is kept while it exists. If it does not exist yet, see `referenceConditions`.
+   * @param tags - those of the holder's run, by which an erasure finds the content after the run has gone.
    * @throws CardumenError `too-large`, `disk-full`, `disk-failed`, `store-failed`, `unreachable`, `cancelled`, and those of the engine.
    */
-  store(this: void, bytes: Uint8Array, holder: string, signal?: Signal): Promise<StoredValue>
+  store(this: void, bytes: Uint8Array, holder: string, signal?: Signal, tags?: readonly string[]): Promise<StoredValue>
   /**
    * Returns the verified bytes. A content that is missing or damaged here is fetched from another host, and kept.
    * @throws CardumenError `content-missing`, `disk-failed`, `store-failed`, `cancelled`, `state-damaged`.
    */
   load(this: void, value: StoredValue, signal?: Signal): Promise<Uint8Array>
   /** Keeps a content for a further holder, unless it is lost. Storing its value again could give another reference. */
-  hold(this: void, reference: ContentReference, holder: string): Promise<void>
+  hold(this: void, reference: ContentReference, holder: string, tags?: readonly string[]): Promise<void>
 }
 
 /** How a process reaches the bytes of contents, as they are stored. */
 export interface ContentAccess {
-  add(bytes: Uint8Array, holder: string, signal?: Signal): Promise<ContentReference>
+  add(bytes: Uint8Array, holder: string, signal?: Signal, labels?: readonly string[]): Promise<ContentReference>
   read(reference: ContentReference, signal?: Signal): Promise<Uint8Array>
 }
 
@@ -40,12 +41,12 @@ interface ValuesParts {
 
 export function valuesOf({ engine: { encryption }, crypto }: ValuesParts, contents: ContentAccess): Values {
   return {
-    async store(bytes, holder, signal) {
+    async store(bytes, holder, signal, tags) {
       if (bytes.length <= inlineBytesMax) return bytes
       checkValueSize(bytes)
       const isEncrypting = encryption !== undefined && hasUserValues(holder)
       const stored = isEncrypting ? encryption.encryptLarge(bytes, crypto.sha256(bytes)) : bytes
-      const reference = await contents.add(stored, holder, signal)
+      const reference = await contents.add(stored, holder, signal, tags?.map(labelOf))
       // With this digest, a repeated start can be compared with the value without reading it.
       const plain = unmarked(bytes)
       return plain === stored ? reference : { ...reference, unmarkedDigest: crypto.sha256(plain).toHex() }
@@ -54,9 +55,9 @@ export function valuesOf({ engine: { encryption }, crypto }: ValuesParts, conten
       if (value instanceof Uint8Array) return value
       return await decrypted(encryption, await contents.read(value, signal), `The content ${value.digest}`)
     },
-    async hold(reference, holder) {
+    async hold(reference, holder, tags) {
       const bytes = await contents.read(reference).catch(recoverWith(undefined, 'content-missing'))
-      if (bytes !== undefined) await contents.add(bytes, holder)
+      if (bytes !== undefined) await contents.add(bytes, holder, undefined, tags?.map(labelOf))
     },
   }
 }

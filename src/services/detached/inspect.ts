@@ -37,7 +37,8 @@ export interface Detached extends Omit<Status, 'state' | 'usage' | 'hostlessSinc
 /** Leaves out the items of sweeps. */
 export async function listDetached(system: System, withEnded: boolean): Promise<Detached[]> {
   const found: Detached[] = []
-  for await (const { key, endedAtMs } of system.runs.list({ tag: workName })) {
+  for await (const { key, endedAtMs, parent } of system.runs.list({ tag: workName })) {
+    if (parent !== undefined) continue
     const detached = withEnded || endedAtMs === undefined ? await findDetached(system, key) : undefined
     if (detached !== undefined) found.push(detached)
   }
@@ -62,7 +63,7 @@ export async function itemRunsOf(system: System, { id }: Sweep): Promise<(RunSum
   const runs = []
   for await (const run of system.runs.list({ tag: id })) {
     const number = Number(/\/(\d+)$/.exec(run.key)?.[1])
-    if (number > 0) runs.push({ ...run, number })
+    if (number > 0 && run.parent === undefined) runs.push({ ...run, number })
   }
   return runs.sort((left, right) => left.number - right.number)
 }

@@ -1,4 +1,5 @@
 /** Durable runs and queues as their callers see them. */
+import type { CardumenError } from '../../base/cardumen-error.ts'
 import type { CountedLine } from '../../base/counted-lines.ts'
 import type { runStates } from '../../platform/run-store.ts'
 import type { IfGenerator } from '../../base/generator-call.ts'
@@ -7,6 +8,7 @@ import type { Duration } from '../../base/temporal.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
 import type { StepType } from '../../platform/journal.ts'
 import type { LogLevel } from '../../platform/run-output.ts'
+import type { SqlDatabase } from '../../platform/sql-libraries.ts'
 import type { StartedMany } from '../../platform/start-many.ts'
 import type { RetentionByOutcome } from '../../platform/run-retention.ts'
 import type { Callable, Items, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
@@ -332,6 +334,12 @@ export interface Runs {
    */
   delete(runs: string | RunFilter, options?: RunDeletionOptions): Promise<RunDeletion>
   /**
+   * Erases all that runs with this tag have stored. It cancels those that have not ended, waits for their cleanups, and gives
+   * up the undos that they still owe. It resolves only if nothing is left. After a failure or a crash, repeat the call.
+   * @throws CardumenError `erasure-incomplete`, which is an `IncompleteErasure`.
+   */
+  erase(runs: { readonly tag: string }, options?: ErasureOptions): Promise<Erasure>
+  /**
    * Stores the answer to a token of `step.createToken`, whether or not its run waits for it yet. If the run's schema refuses
    * the answer, the token stays valid.
    * @throws CardumenError `callback-unknown`, `callback-used`, `callback-expired`, `run-ended`.
@@ -371,8 +379,66 @@ export interface RunDeletion {
 /** A run that was selected for deletion, or is a child or fork of one, and still exists. */
 export interface KeptRun {
   readonly key: string
-  /** `shared`: a shared child, or one that another run or a program has started. `changed`: it kept changing during the deletion. */
-  readonly reason: 'not-ended' | 'owes-undos' | 'shared' | 'fork' | 'unreadable' | 'changed'
+  /**
+   * `shared`: a shared child, or one that another run or a program has started. `changed`: it kept changing during the deletion.
+   * `ancestor`: a deletion by tag has kept a descendant that lacks the tag, and finds that only through this run.
+   */
+  readonly reason: 'not-ended' | 'owes-undos' | 'shared' | 'fork' | 'unreadable' | 'changed' | 'ancestor'
+}
+
+/** The options of `runs.erase`. */
+export interface ErasureOptions {
+  /** Ends the runs at once, so they cannot clean up. */
+  readonly force?: boolean | undefined
+  /** All databases in which `step.transaction` has written receipts. The engine's own need not be listed. */
+  readonly databases?: readonly SqlDatabase[] | undefined
+  /** Called after each page of runs, and when a stage begins. */
+  readonly onProgress?: ((progress: ErasureProgress) => void) | undefined
+  readonly signal?: Signal | undefined
+  /** How long to wait while no further run ends. Default 30,000. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** How far `runs.erase` has come. */
+export interface ErasureProgress {
+  /** `traces` are the rows that outlive a run, `values` the bytes of large values, and `history` the engine's log and free pages. */
+  readonly stage: 'runs' | 'traces' | 'values' | 'history'
+  /** The runs that are erased so far. */
+  readonly runs: number
+  /** The cancelled runs whose end it waits for. */
+  readonly unfinished: number
+}
+
+/** What `runs.erase` has done. Its lists have the first 1,000 items. */
+export interface Erasure {
+  /** The audit has this id in place of the tag. */
+  readonly id: string
+  /** The number of runs, with their children and forks. */
+  readonly runs: number
+  /** The number of staged and refused calls. */
+  readonly calls: number
+  /** The erased runs that owed undos, each with its first 20. */
+  readonly waived: readonly { readonly key: string; readonly undos: readonly OwedUndo[] }[]
+  /** The keys of the shared children that the runs have used. They lack the tag, and stay. */
+  readonly shared: readonly string[]
+}
+
+/** Something that an erasure could not remove. */
+export interface Leftover {
+  /** `copy`: a run without the tag has recorded a child that had it. `history`: the engine's log and free pages. */
+  readonly kind: 'not-ended' | 'shared' | 'copy' | 'unreadable' | 'changed' | 'host' | 'store' | 'receipts' | 'history'
+  /** The key of a run, the id of a staged call, or the name of a host, a store or a database. */
+  readonly name: string
+  /** Why it is left, and what to do. */
+  readonly message: string
+}
+
+/** The error `erasure-incomplete`. */
+export interface IncompleteErasure extends CardumenError {
+  /** The first 1,000. */
+  readonly left: readonly Leftover[]
+  /** What was erased all the same. */
+  readonly erasure: Erasure
 }
 
 /** Selects the runs that `runs.list` yields. */
@@ -449,6 +515,7 @@ export interface RunSummary {
   readonly member?: string
   /** The key of the run that started it. */
   readonly parent?: string
+  /** Those that it has inherited from its parent come first. */
   readonly tags?: readonly string[]
   /** The key of the run of which it is a fork. */
   readonly forkedFrom?: string

@@ -52,4 +52,6 @@ export const contentOperations = {
     input: objectOf({ digest: anyDigest, fence: listOf(condition, fenceConditionsMax) }),
     output: truth(),
   },
+  /** Removes the host's files that have no reference. Takes an id, for which each folder is read only once. */
+  collectContents: { right: 'modify', input: text(64), idempotent: true },
 } as const

@@ -358,8 +358,27 @@ begin
   where bytes >= ${pieceBytesMax};
   up_to := coalesce(full_at, up_to);
   delete from @.log where revision between done and up_to;
-  delete from @.commits where revision >= done and revision < up_to;
+  -- "forget" leaves earlier commits, for the rare calls that keep no revisions.
+  delete from @.commits where revision >= case when kept_revisions = 0 then 0 else done end and revision < up_to;
   update @.system set compacted = up_to;
   return taken = 200 or full_at is not null;
+end $$;
+
+-- Removes a part of the log up to a revision, however young it is. Returns whether more is left. The commits lose only
+-- their answers, since their rows keep a request that is still on its way from committing late or twice.
+create function @.forget(wanted bigint) returns bool language plpgsql ${byIndex} as $$
+declare
+  done bigint;
+  up_to bigint;
+begin
+  perform pg_advisory_xact_lock(${trimLock});
+  done := (select compacted from @.system);
+  select coalesce(max(revision), done)
+  into up_to
+  from (select revision from @.commits where revision > done and revision <= wanted order by revision limit 200) oldest;
+  delete from @.log where revision between done and up_to;
+  update @.commits set answer = null where revision between done and up_to and answer is not null;
+  update @.system set compacted = up_to;
+  return up_to > done;
 end $$;
 `

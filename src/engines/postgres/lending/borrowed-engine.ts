@@ -3,6 +3,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type pg from 'pg'
 import { assert } from '../../../base/assert.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
+import type { Revision } from '../../../base/identifiers.ts'
 import { type Signal, whenAborted } from '../../../base/signal.ts'
 import type { Done } from '../../../platform/apply-transaction.ts'
 import { type CheckedTransaction, copied } from '../../../platform/checked-transaction.ts'
@@ -18,6 +19,7 @@ import type {
   ObjectSpace,
 } from '../../../platform/engine.ts'
 import type { RunStore, Subject } from '../../../platform/run-store.ts'
+import type { Query } from '../../../platform/sql-libraries.ts'
 import { SystemTime } from '../../../platform/system-time.ts'
 import { errorOf } from '../../engine-thread.ts'
 import { machineClocks } from '../../monotonic.ts'
@@ -28,6 +30,7 @@ import { inheritedLeases } from '../system/copy-facts.ts'
 import { Database, type QueryOptions, type Values } from '../connection/database.ts'
 import type { Loan } from './engine-lender.ts'
 import type { Question, Reply } from './loan-port.ts'
+import { forgetLog, queryIn } from '../erasing.ts'
 import { objectSpaceOf } from '../object-space.ts'
 import { ObjectTable } from '../object-table.ts'
 import { StagingTable } from '../staging/staging-table.ts'
@@ -135,6 +138,7 @@ class BorrowedEngine extends ThreadedEngine implements Engine {
   readonly objectStore: ObjectTable
   readonly objectSpace: ObjectSpace
   readonly staging: StagingTable
+  readonly query: Query
   readonly time: SystemTime
   readonly #lender: Lender
   #lastWrite: Promise<unknown> | undefined
@@ -145,6 +149,7 @@ class BorrowedEngine extends ThreadedEngine implements Engine {
     super(systemId, leftToLender)
     this.#lender = lender
     this.database = new BorrowedDatabase(lender, address)
+    this.query = queryIn(this.database)
     this.runs = borrowedRuns(lender)
     this.objectStore = new ObjectTable(this.database)
     this.objectSpace = objectSpaceOf(this.database)
@@ -191,6 +196,10 @@ class BorrowedEngine extends ThreadedEngine implements Engine {
     const lease = new HeldLease(id, deadline, () => this.#lender.ask('revoke', id))
     void Promise.allSettled([this.#lender.ask('untilLeaseEnded', id)]).then(() => lease.end())
     return lease
+  }
+
+  forgetHistory(upTo: Revision): Promise<void> {
+    return forgetLog(this.database, upTo)
   }
 
   inheritedLeases(): Promise<ReadonlySet<LeaseId>> {

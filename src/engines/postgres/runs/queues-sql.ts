@@ -37,6 +37,7 @@ declare
   reviews_slots bool;
   has_own bool;
   woken @.lanes[];
+  forgotten bytea[];
 begin
   effects.version := ${nextVersionSql};
   effects.answer := null;
@@ -51,6 +52,21 @@ begin
       return effects;
     when 'pause' then
       update @.queues set paused_until_ms = greatest(paused_until_ms, given.paused_until_ms) where id = given.id;
+      return effects;
+    when 'forget-runs' then
+      forgotten := array(select jsonb_array_elements_text(change -> 'keys')::bytea);
+      delete from @.endings where queue = given.id and key = any(forgotten);
+      forgotten := array(
+        select name::bytea
+        from jsonb_array_elements_text(change -> 'groups') name
+        where not exists (
+          select from @.heads head, @.lanes lane
+          where head.group_id = name::bytea and head.age is not null and lane.queue = given.id and lane.id = head.lane
+        )
+      );
+      delete from @.heads where group_id = any(forgotten) and age is null;
+      delete from @.tallies
+      where queue = given.id and group_id = any(forgotten) and (running, interrupted, kept) = (0, 0, 0);
       return effects;
     when 'resume' then
       update @.queues set paused_until_ms = null where id = given.id;

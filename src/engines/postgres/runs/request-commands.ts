@@ -126,6 +126,8 @@ function columnsOf(change: QueueChange): object {
         starts_ms: change.starts.map(([atMs]) => atMs),
         start_counts: change.starts.map(([, count]) => count),
       }
+    case 'forget-runs':
+      return { keys: change.keys.map(jsonBytes), groups: change.groups.map((group) => jsonBytes(indexedName(group))) }
     case 'resume':
     case 'forget':
       return {}

@@ -56,7 +56,7 @@ export interface RunNotices {
 
 export function needsRoom(request: RunRequest): boolean {
   if (request.kind === 'claim') return request.offer.runsMax > 0
-  return request.kind === 'change-queue' && request.change.kind !== 'forget' && request.change.kind !== 'resume'
+  return request.kind === 'change-queue' && !['forget', 'forget-runs', 'resume'].includes(request.change.kind)
 }
 
 export class RunWriter {

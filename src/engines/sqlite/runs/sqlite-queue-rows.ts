@@ -24,6 +24,7 @@ const sql = {
   putStarts: 'REPLACE INTO run_starts VALUES (?, ?, ?, ?)',
   deleteStarts: 'DELETE FROM run_starts WHERE queue = ? AND group_name = ?',
   expiredStarts: `SELECT json_array(queue, group_name) FROM run_starts WHERE expires_ms <= ? ${limited}`,
+  deleteEndings: 'DELETE FROM run_endings WHERE queue = ? AND key IN (SELECT value FROM json_each(?))',
   forget: ['run_queues', 'run_group_limits', 'run_starts'].map((table) => `DELETE FROM ${table} WHERE queue = ?`),
 }
 
@@ -76,6 +77,9 @@ export function changeQueue(queries: Queries, queue: string, change: QueueChange
       storeRateClock(queries, reading)
       return queries.run(sql.putStarts, queue, group, expiryOf(queries, queue, group, starts), JSON.stringify(starts))
     }
+    case 'forget-runs':
+      for (const group of change.groups) queries.run(sql.deleteStarts, queue, group)
+      return queries.run(sql.deleteEndings, queue, JSON.stringify(change.keys))
     case 'forget':
       for (const statement of sql.forget) queries.run(statement, queue)
       return

@@ -223,6 +223,8 @@ export class JobExecution implements Execution, PoolRun {
         return this.#events.onOutput?.(message.item)
       case 'accepted':
         return this.#events.onAccepted?.(message.input)
+      case 'receipt':
+        return this.#events.onReceiptIn?.(message.database)
       case 'once':
         return this.#job.onOnceStep?.()
       case 'trouble':

@@ -529,6 +529,7 @@ export class LiveSteps {
         return bytes
       },
       decode: (bytes) => this.values.resultOf(bytes),
+      onReceiptIn: (database) => this.#context.send({ kind: 'receipt', database }),
     }
   }
 

@@ -12,12 +12,13 @@ import { toUtf8 } from '../../../base/text.ts'
 import { continuedCountOf } from '../../../platform/run-output.ts'
 import { messageOf } from '../../../base/thrown.ts'
 import type { Query, TextRow, Transact } from '../../../platform/sql-libraries.ts'
+import { labelOf } from '../../contents/interface.ts'
 import type { System } from '../../system.ts'
+import { findReceiptTable, type ReceiptRun, receiptTable as table } from './receipt-table.ts'
 import { commit, commitColumns, isReplicated, ownQueryOf } from './replicated-commit.ts'
 import { type AttemptFacts, attemptFactsKey, type StepContext, type TransactionStepOptions } from './step.ts'
 import { decrypted } from '../../../platform/encryption.ts'
 
-const table = 'cardumen_steps.receipts'
 const creation = `do $$ begin
   perform pg_advisory_xact_lock(hashtext('${table}'));
   if to_regnamespace('cardumen_steps') is null then create schema cardumen_steps; end if;
@@ -53,7 +54,8 @@ export interface TransactionStep extends Pick<TransactionStepOptions, 'isolation
 }
 
 interface Known {
-  readonly hasTable: Promise<void>
+  /** Resolves to the name of the database, once that has the table. */
+  readonly name: Promise<string>
   stepsSinceSweep: number
   sweptAtMs: number
 }
@@ -68,11 +70,12 @@ export async function attemptWithReceipt(step: TransactionStep, context: StepCon
     : undefined
   const decode = async (stored: Uint8Array): Promise<unknown> =>
     facts.decode(await decrypted(encryption, stored, `The receipt of the ${facts.label}`))
-  const { systemId, startedAtMs, startId = '', fence } = facts.origin
+  const { systemId, startedAtMs, startId = '', fence, tags } = facts.origin
   // A run's key may be used again, so the step's key is not enough.
   const id = sha256(toUtf8(`${systemId} ${startedAtMs} ${startId} ${context.key}`)).toHex()
+  const named = [facts.runKey, startedAtMs, facts.generation] as const
   // Escape to ASCII, which every database encoding can store.
-  const run = JSON.stringify([facts.runKey, startedAtMs, facts.generation]).replace(
+  const run = JSON.stringify((tags === undefined ? named : [...named, tags.map(labelOf)]) satisfies ReceiptRun).replace(
     /[^ -~]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
@@ -202,14 +205,16 @@ async function resultOf(query: Query, id: string): Promise<Uint8Array | undefine
 }
 
 /** Creates the table at a database's first step, and now and then removes receipts. */
-async function prepare(database: object, context: StepContext, { origin, nowMs }: AttemptFacts): Promise<void> {
+async function prepare(database: object, context: StepContext, facts: AttemptFacts): Promise<void> {
+  const { origin, nowMs } = facts
   const query = ownQueryOf(database)
-  const known = databases.get(database) ?? { hasTable: createTable(query), stepsSinceSweep: 0, sweptAtMs: -Infinity }
+  const known = databases.get(database) ?? { name: createTable(query), stepsSinceSweep: 0, sweptAtMs: -Infinity }
   databases.set(database, known)
-  await known.hasTable.catch((error: unknown) => {
+  const name = await known.name.catch((error: unknown) => {
     databases.delete(database)
     throw error
   })
+  if (origin.tags !== undefined) facts.onReceiptIn(name)
   known.stepsSinceSweep++
   if (known.stepsSinceSweep < sweepEverySteps && Math.abs(nowMs - known.sweptAtMs) < sweepEveryMs) return
   known.stepsSinceSweep = 0
@@ -218,18 +223,16 @@ async function prepare(database: object, context: StepContext, { origin, nowMs }
   await sweep(query, origin.systemId, () => context.system).catch(() => undefined)
 }
 
-async function createTable(query: Query): Promise<void> {
-  const [row] = await query(
-    `select relname::text as name from pg_class join pg_namespace space on space.oid = relnamespace
-     where nspname = 'cardumen_steps' and relname = 'receipts'`,
-  )
-  if (row !== undefined) return
+async function createTable(query: Query): Promise<string> {
+  const { database, exists } = await findReceiptTable(query)
+  if (exists) return database
   await query(creation).catch((cause: unknown) => {
     throw new CardumenError('transaction-refused', `The table ${table} could not be created: ${messageOf(cause)}`, {
       cause,
       hint: 'Let the role create a schema, or create the table as docs/guides/durable/database-transactions.md shows.',
     })
   })
+  return database
 }
 
 /** Only a step has the program's database, so steps remove the receipts that no run can ask for any more. */
@@ -262,8 +265,8 @@ async function startsOfOwing({ runs }: System): Promise<ReadonlySet<number>> {
   return starts
 }
 
-function parseRun(run: string): [key: string, startedAtMs: number, generation: number] {
-  return JSON.parse(run) as [string, number, number]
+function parseRun(run: string): ReceiptRun {
+  return JSON.parse(run) as ReceiptRun
 }
 
 /** A run that has failed or was cancelled may still be retried. */

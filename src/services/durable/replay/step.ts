@@ -353,6 +353,8 @@ export interface AttemptFacts {
   /** @throws CardumenError `cannot-travel` or `too-large` */
   encode(result: unknown): Uint8Array
   decode(bytes: Uint8Array): unknown
+  /** Tells the run's owner the name of a database in which the attempt may write a receipt. */
+  onReceiptIn(database: string): void
 }
 
 /** The key of the `AttemptFacts` in a body's context. */

@@ -30,6 +30,7 @@ import { sealedChainsPrefix, sealOf, sealOfChains } from '../state/seals.ts'
 import { callsOf, type SharedCall } from '../state/shared-calls.ts'
 import { CancelRequests } from './cancel-and-retry.ts'
 import { Descendants } from './descendants.ts'
+import { inheritsTag } from '../state/inherited-tags.ts'
 import { onlyTagOf } from '../read/strict-filter.ts'
 import type { Starts } from '../create/run-creation.ts'
 import { findRun } from '../read/stored-keys.ts'
@@ -109,6 +110,7 @@ class Cancellation {
     const { engine } = this.#parts.member
     const criteria = { ...(await criteriaOf(engine, filter)), isUnfinished: this.#descendants === undefined }
     const targets: Target[] = []
+    const heirs = new Set<string>()
     for await (const page of pagesOfRuns(engine, criteria)) {
       if (this.#guard.isGivenUp) break
       for (const entry of page) {
@@ -116,9 +118,14 @@ class Cancellation {
         const verdict = run && (await readVerdict(engine, criteria, run.key, run))
         if (run === undefined || verdict === 'unreadable') this.#unreadable.add(entry.key)
         else if (verdict === 'match') targets.push(...this.#select(run))
+        if (run?.row.parent?.awaits === true && inheritsTag(run.row, filter.tag)) heirs.add(run.key)
       }
     }
-    return targets
+    // These are left to their parents, for the reason in `left-to-parents.ts`.
+    const keys = new Set(targets.map(({ key }) => key))
+    const isBelowTarget = ({ key, parent }: Target): boolean => heirs.has(key) && keys.has(parent?.key ?? '')
+    const unawaited = await this.#withoutAwaited(targets.filter(isBelowTarget))
+    return [...targets.filter((target) => !isBelowTarget(target)), ...unawaited]
   }
 
   #select(run: StoredRun): Target[] {

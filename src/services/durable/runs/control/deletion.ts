@@ -1,7 +1,8 @@
 /**
- * Deletes ended runs with their descendants, for `runs.delete` and for a purge. It needs only the engine.
+ * Deletes ended runs with their descendants, for `runs.delete`, a purge and an erasure. It needs only the engine.
  *
- * Children are deleted before their parent, so that repeating an interrupted deletion finds the remaining runs.
+ * Children are deleted before their parent, so that repeating an interrupted deletion finds the remaining runs. For the
+ * same reason, a deletion by tag keeps a run while a descendant without that tag must stay.
  */
 import { isCardumenError, recoverWith } from '../../../../base/cardumen-error.ts'
 import { chunksOf } from '../../../../base/chunks.ts'
@@ -12,24 +13,26 @@ import { keyOfText } from '../../../../platform/run-keys.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { request, type WriteGuard } from '../../../../store/engine-request.ts'
-import { eraseValues, referenceKey } from '../../../contents/interface.ts'
+import { type ContentReference, eraseValues, referenceKey } from '../../../contents/interface.ts'
 import { outcomeKeyOf } from '../../journal/entries.ts'
 import { descendantPrefixesOf, prefixBelow } from '../../replay/step-requests.ts'
 import type { KeptRun, OwedUndo, RunDeletion, RunDeletionOptions, RunFilter } from '../../run-types.ts'
 import { isInRange, pagesOfRuns } from '../read/run-pages.ts'
-import { criteriaOf, matches, needsJournal, readVerdict } from '../read/run-filter.ts'
+import { type Criteria, criteriaOf, matches, needsJournal, readVerdict } from '../read/run-filter.ts'
 import { withStoredKey } from '../read/stored-keys.ts'
 import { noChange, type RunChange, together } from '../state/run-transactions.ts'
 import { notedForks } from '../state/fork-notes.ts'
 import { mayDescendFrom } from '../state/run-ancestors.ts'
 import { firstKeyOf, isChildOf, movedParentOf, movedPrefixOf, runsMovedFrom } from '../state/moved-runs.ts'
 import { holderKeyOf, inboxPrefix, readableJournal, readInbox } from '../state/run-parts.ts'
+import { leftToParents } from './left-to-parents.ts'
 import { freeLeftParts } from '../end/retention.ts'
 import {
   existingRow,
   firstGenerationOf,
   generationOf,
   hasEnded,
+  type InboxItem,
   isUnreadable,
   isUntouched,
   readableRunOf,
@@ -37,6 +40,7 @@ import {
   readRun,
   replacedKeyOf,
   runIdOf,
+  type RunRow,
   type StoredEntry,
   type StoredRun,
   unlessUnreadable,
@@ -61,6 +65,16 @@ export interface DeletionRules {
   readonly onWouldDelete?: (key: string) => void
   /** Called for each descendant that is, or would be, deleted although it was not awaited or has a chosen key. */
   readonly onIndependentChild?: (key: string) => void
+  /** If set, forks and runs that owe undos are deleted too, and the audit gets no key. */
+  readonly erasure?: ErasureRules
+}
+
+export interface ErasureRules {
+  /** Whether a child that is found under the key of a run is from an earlier run with that key, and with other tags. */
+  isOthers(child: StoredRun): boolean
+  /** Gets each descendant or fork that stays although it lacks the tag. Without a run, its row cannot be read. */
+  onUntagged(key: string, run?: StoredRun): void
+  beforeRemoval(runs: readonly StoredRun[], largeValues: readonly ContentReference[]): Promise<void>
 }
 
 export class Deletion {
@@ -68,6 +82,9 @@ export class Deletion {
   readonly #rules: DeletionRules
   readonly #kept = new Map<string, KeptRun['reason']>()
   readonly #waived = new Map<string, readonly OwedUndo[]>()
+  /** The runs without which a repeated deletion would miss a descendant. */
+  readonly #needed = new Set<string>()
+  #tag: string | undefined
   #deleted = 0
 
   constructor(engine: Engine, rules: DeletionRules = {}) {
@@ -127,8 +144,26 @@ export class Deletion {
     const isMeant: RunTest = ({ key, row }) => isInRange(filter, key) && matches(criteria, key, row)
     // An interrupted deletion may have left parts, although no run matches any more.
     await this.#freeLeftParts()
+    // A child that was left to its parent may have come before it, and be unknown to its journal.
+    for (let deletedBefore = -1; deletedBefore < this.#deleted;) {
+      deletedBefore = this.#deleted
+      if (!(await this.#deletePages(criteria, isMeant))) return
+    }
+  }
+
+  /** Deletes runs that have been chosen for a tag. */
+  async deleteTagged(runs: readonly StoredRun[], tag: string, isMeant: RunTest): Promise<void> {
+    this.#tag = tag
+    await this.#delete(runs, isMeant, [])
+    await this.#freeLeftParts()
+  }
+
+  /** Resolves to whether it has left a child to its parent. */
+  async #deletePages(criteria: Criteria, isMeant: RunTest): Promise<boolean> {
+    let hasLeftChild = false
+    this.#tag = criteria.tag
     for await (const page of pagesOfRuns(this.#engine, criteria)) {
-      if (this.#isStopped()) return
+      if (this.#isStopped()) return false
       const runs: StoredRun[] = []
       for (const entry of page) {
         const run = readableRunOf(entry)
@@ -137,9 +172,16 @@ export class Deletion {
         else if ((await readVerdict(this.#engine, criteria, run.key, run)) === 'match')
           this.#kept.set(run.key, 'not-ended')
       }
-      await this.#delete(runs, isMeant, [])
+      const children = await leftToParents(this.#engine, runs, criteria.tag, isMeant)
+      hasLeftChild ||= children.size > 0
+      await this.#delete(
+        runs.filter((run) => !children.has(run)),
+        isMeant,
+        [],
+      )
       await this.#freeLeftParts()
     }
+    return hasLeftChild
   }
 
   async #freeLeftParts(): Promise<void> {
@@ -148,36 +190,69 @@ export class Deletion {
 
   /** @param ancestors - guards against cycles: a reused key can make a run its own descendant. */
   async #delete(runs: readonly StoredRun[], isMeant: RunTest, ancestors: readonly string[]): Promise<void> {
-    const isChosen: RunTest = (run) => isMeant(run) && this.#admit(run, ancestors.length > 0)
+    const { onWouldDelete, erasure } = this.#rules
+    const isChosen: RunTest = (run) =>
+      isMeant(run) && (ancestors.length === 0 || erasure?.isOthers(run) !== true) && this.#admit(run, ancestors)
     let left = runs.filter(isChosen)
-    const { onWouldDelete } = this.#rules
     for (let attempt = 0; left.length > 0 && attempt < attemptsMax; attempt++) {
-      const releases = await Promise.all(
+      const holdings = new Map<StoredRun, Holdings>()
+      await Promise.all(
         left.map(async (run) => {
           const journal = await readableJournal(this.#engine, run)
           await this.#deleteChildren(run, journal, [...ancestors, run.key])
-          if (onWouldDelete !== undefined) return []
-          if (journal.length > 0 || run.row.continuation !== undefined) await this.#reportForks(run)
-          return await releasesOf(this.#engine, run, journal)
+          if (onWouldDelete !== undefined) return
+          // A fork with other arguments copies no step.
+          const mayHaveForks = journal.length > 0 || run.row.continuation !== undefined
+          if (mayHaveForks || (erasure !== undefined && this.#lacksTag(run))) await this.#onForks(run, ancestors)
+          holdings.set(run, await holdingsOf(this.#engine, run, journal))
         }),
       )
       if (this.#isStopped()) return
+      for (const { key } of left) if (this.#needed.has(key)) this.#kept.set(key, 'ancestor')
+      left = left.filter(({ key }) => !this.#needed.has(key))
+      if (left.length === 0) return
       if (onWouldDelete !== undefined) {
         for (const { key } of left) onWouldDelete(key)
         if (ancestors.length > 0) this.#reportIndependent(left)
         return
       }
+      await erasure?.beforeRemoval(
+        left,
+        left.flatMap((run) => holdings.get(run)?.largeValues ?? []),
+      )
       const awaited = await stillAwaitedAmong(this.#engine, left)
       const isComplete = await eraseRuns(this.#engine, left, () => this.#remove(left, awaited))
       // The file collector releases the values that a parent still needs, and those for which a full etcd refuses the write.
-      for (const release of left.flatMap((run, index) => (awaited.has(run) ? [] : (releases[index] ?? []))))
+      for (const release of left.flatMap((run) => (awaited.has(run) ? [] : (holdings.get(run)?.releases ?? []))))
         await this.#engine.transact(release).catch(recoverWith(undefined, 'disk-full'))
       const remaining = isComplete ? [] : await this.#read(left.map(({ key }) => key))
       if (ancestors.length > 0)
         this.#reportIndependent(left.filter(({ key }) => !remaining.some((run) => run.key === key)))
       left = remaining.filter(isChosen)
     }
-    for (const { key } of left) this.#kept.set(key, 'changed')
+    for (const run of left) this.#keep(run, 'changed', ancestors)
+  }
+
+  #keep(run: StoredRun, reason: KeptRun['reason'], ancestors: readonly string[]): void {
+    this.#kept.set(run.key, reason)
+    if (this.#lacksTag(run)) this.#keepAncestors(ancestors, run.key, run)
+  }
+
+  #keepAncestors(ancestors: readonly string[], key: string, run?: StoredRun): void {
+    for (const ancestor of ancestors) this.#needed.add(ancestor)
+    this.#rules.erasure?.onUntagged(key, run)
+  }
+
+  async #keepForUnreadable(keys: readonly string[], ancestors: readonly string[]): Promise<void> {
+    const tag = this.#tag
+    const unreadable = keys.filter((key) => this.#kept.get(key) === 'unreadable')
+    if (tag === undefined || unreadable.length === 0) return
+    for (const { key, facts } of await this.#engine.runs.read(unreadable))
+      if (facts.tags?.includes(tag) !== true) this.#keepAncestors(ancestors, key)
+  }
+
+  #lacksTag({ row }: StoredRun): boolean {
+    return this.#tag !== undefined && row.tags?.includes(this.#tag) !== true
   }
 
   #reportIndependent(children: readonly StoredRun[]): void {
@@ -185,11 +260,11 @@ export class Deletion {
       if (row.parent?.awaits !== true || row.parent.isKeyChosen === true) this.#rules.onIndependentChild?.(key)
   }
 
-  #admit(run: StoredRun, isChild: boolean): boolean {
+  #admit(run: StoredRun, ancestors: readonly string[]): boolean {
     const { state, owedUndos } = run.row
-    const isSettled = owedUndos === undefined || this.#rules.waivedBy !== undefined
-    if (hasEnded(state) && isSettled) return this.#rules.mayDelete?.(run, isChild) ?? true
-    this.#kept.set(run.key, hasEnded(state) ? 'owes-undos' : 'not-ended')
+    const isSettled = owedUndos === undefined || (this.#rules.waivedBy ?? this.#rules.erasure) !== undefined
+    if (hasEnded(state) && isSettled) return this.#rules.mayDelete?.(run, ancestors.length > 0) ?? true
+    this.#keep(run, hasEnded(state) ? 'owes-undos' : 'not-ended', ancestors)
     return false
   }
 
@@ -229,6 +304,7 @@ export class Deletion {
     for (const keys of chunksOf([...recorded], childrenAtOnce)) {
       const children = await this.#read(keys)
       for (const { key } of children) removed.delete(key)
+      await this.#keepForUnreadable(keys, ancestors)
       const successors = await this.#successorsOf(children)
       for (const child of [...children, ...successors]) if (!isOwn(child)) this.#kept.set(child.key, 'shared')
       await this.#delete(successors, isOwn, ancestors)
@@ -257,14 +333,20 @@ export class Deletion {
       }
   }
 
-  /** A fork is kept, since it often replaces the failed run that is deleted. */
-  async #reportForks(source: StoredRun): Promise<void> {
+  /** Only an erasure takes a fork along, since that often replaces the failed run that is deleted. */
+  async #onForks(source: StoredRun, above: readonly string[]): Promise<void> {
     const keys = await notedForks(this.#engine, source.key)
     const forks = await this.#read(keys)
     for (const key of keys) for await (const moved of runsMovedFrom(this.#engine, key)) forks.push(...moved)
     const sourceKeys = [source.key, firstKeyOf(source)]
-    for (const { key, row } of forks)
-      if (sourceKeys.includes(row.forkedFrom?.key ?? '') && !this.#kept.has(key)) this.#kept.set(key, 'fork')
+    const isFork: RunTest = ({ row }) => sourceKeys.includes(row.forkedFrom?.key ?? '')
+    if (this.#rules.erasure === undefined) {
+      for (const { key } of forks.filter(isFork)) if (!this.#kept.has(key)) this.#kept.set(key, 'fork')
+      return
+    }
+    // The erasure finds the others by their tag.
+    const ancestors = [...above, source.key]
+    await this.#delete(forks, (run) => isFork(run) && this.#lacksTag(run) && !ancestors.includes(run.key), ancestors)
   }
 
   /** Whether a run below the key of `ancestor` belongs to another run that still exists, and that may need it. */
@@ -309,18 +391,29 @@ function prefixesOfDescendants({ key, row }: StoredRun): string[] {
   return [prefix]
 }
 
-/** The transactions that release a deleted run's large values, which a new run with its key would keep alive, and its shared calls. */
-async function releasesOf(
-  engine: Engine,
-  { key, row }: StoredRun,
+export function largeValuesOf(
+  row: RunRow,
   journal: readonly StoredEntry[],
-): Promise<Transaction[]> {
-  const inbox = await readInbox(engine, key).catch(unlessUnreadable)
-  const messages = (inbox ?? []).flatMap((item) => [item, ...('spares' in item ? (item.spares ?? []) : [])])
-  const recorded = [row.state, ...journal, ...messages].map((each) => ('value' in each ? each.value : undefined))
+  inbox: readonly InboxItem[],
+): ContentReference[] {
+  const messages = inbox.flatMap((item) => [item, ...('spares' in item ? (item.spares ?? []) : [])])
+  const recorded = [row.state, row.endedAs, ...journal, ...messages].map((each) =>
+    each !== undefined && 'value' in each ? each.value : undefined,
+  )
+  const values = [row.input, ...(row.formerInputs ?? []), row.continuation?.input, ...recorded]
+  return values.flatMap((value) => (value === undefined || value instanceof Uint8Array ? [] : value))
+}
+
+interface Holdings {
+  readonly largeValues: readonly ContentReference[]
+  /** The transactions that release those values, which a new run with the key would keep alive, and the run's shared calls. */
+  readonly releases: readonly Transaction[]
+}
+
+async function holdingsOf(engine: Engine, { key, row }: StoredRun, journal: readonly StoredEntry[]): Promise<Holdings> {
+  const largeValues = largeValuesOf(row, journal, (await readInbox(engine, key).catch(unlessUnreadable)) ?? [])
   const referenceRows = new Set<string>()
-  for (const value of [row.input, ...(row.formerInputs ?? []), row.continuation?.input, ...recorded]) {
-    if (value === undefined || value instanceof Uint8Array) continue
+  for (const value of largeValues) {
     referenceRows.add(referenceKey(value.digest, rowNameOf(key)))
     referenceRows.add(referenceKey(value.digest, holderKeyOf(key, generationOf(row))))
     for (const referenceRow of await entriesBelow(engine, referenceKey(value.digest, rowNameOf(key, inboxPrefix))))
@@ -331,10 +424,13 @@ async function releasesOf(
       ? sharedCallKeyOf({ key, row }, outcomeKeyOf(entry))
       : [],
   )
-  return chunksOf([...new Set([...referenceRows, ...calls])], operationsPerTransactionMax / 2).map((keys) => ({
-    runs: [{ key, ifVersion: 0 }],
-    then: keys.map((referenceRow) => ({ kind: 'delete', key: referenceRow })),
-  }))
+  const releases = chunksOf([...new Set([...referenceRows, ...calls])], operationsPerTransactionMax / 2).map(
+    (keys): Transaction => ({
+      runs: [{ key, ifVersion: 0 }],
+      then: keys.map((referenceRow) => ({ kind: 'delete', key: referenceRow })),
+    }),
+  )
+  return { largeValues, releases }
 }
 
 export async function deleteRuns(

@@ -67,6 +67,7 @@ import {
   type StoredRun,
   unlessUnreadable,
 } from '../state/rows.ts'
+import { tagsBelow, tagsOf } from '../state/inherited-tags.ts'
 import { canBorrow, lendersBelow, withLenders } from '../state/lenders.ts'
 import { lineageBelow } from '../state/run-ancestors.ts'
 import { isSameCall, isSameFunction } from '../state/same-call.ts'
@@ -191,7 +192,6 @@ export async function startOfChild(
   const { isOfHandler } = parent.row
   const carried = carriedByChild(parent.row.carried, entry)
   const retention = retentionOfChild(parent.row, { ...entry, type: 'start' })
-  const input = await stores.contents.store(value, rowNameOf(key))
   const resolved = settings && (await stores.starts.resolve(settings, stores.closed))
   const given = { module, functionName, input: value, deadlineMs, ...retention, traceContext, ...resolved, carried }
   const { template, check, onConflict } = await stores.starts.declared(
@@ -204,9 +204,14 @@ export async function startOfChild(
   const { retentionMs, retentionByOutcome } = kept
   const startId = usesExisting ? stores.starts.planner.drawKey() : undefined
   const lenders = lendersBelow(parent, key)
+  const tagged = tagsOf(usesExisting ? [] : tagsBelow(parent.row), template.tags)
+  const input = await stores.contents.store(value, rowNameOf(key), undefined, tagged.tags)
   const spec = {
     ...stores.starts.specOf({ ...template, retentionMs, retentionByOutcome }, input, atMs, startId),
-    ...(!usesExisting && { parent: linkOf(parent, entry), lineage: lineageBelow(parent) }),
+    ...tagged,
+    ...(usesExisting
+      ? ({ isShared: true } as const)
+      : { parent: linkOf(parent, entry), lineage: lineageBelow(parent) }),
     ...(lenders && { lenders }),
     ...(isOfHandler && { isOfHandler }),
   }
@@ -380,7 +385,7 @@ export async function reportToParent(
       : together(await outcomeFor(stores, moved, key, end, row), await noteOfEndedChild(engine, moved, key, end))
   // The run that has taken the parent's key may await this child too, if the child's key was chosen.
   if (entry === undefined || (moved !== undefined && row.parent.isKeyChosen !== true)) return toMoved
-  const item = await outcomeItemOf(stores, row.parent.key, key, end, row)
+  const item = await outcomeItemOf(stores, row.parent.key, parent?.row.tags, key, end, row)
   if (parent !== undefined) {
     const claimed = parent.row.state.kind === 'waiting' ? await claim?.(parent.key, parent.row, item) : undefined
     const noNewMessage = claimed === undefined ? noChange : partUnchanged(parent.key, sentPrefix, counter)
@@ -536,12 +541,13 @@ export async function outcomeFor(
   end: EndedState,
   child?: RunRow,
 ): Promise<RunChange> {
-  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, key, end, child), end.atMs)
+  return deliveryOf(parent, await outcomeItemOf(stores, parent.key, parent.row.tags, key, end, child), end.atMs)
 }
 
 async function outcomeItemOf(
   stores: RunStores,
   parent: string,
+  parentTags: RunRow['tags'],
   key: string,
   end: EndedState,
   child: RunRow | undefined,
@@ -553,7 +559,7 @@ async function outcomeItemOf(
     const error = decodeCopy(bytes)
     if (isCardumenError(error)) bytes = encode(restated(error, { message: `${error.message} (It ${owingText(owed)})` }))
   }
-  const value = await stores.contents.store(bytes, rowNameOf(parent, inboxPrefix + id))
+  const value = await stores.contents.store(bytes, rowNameOf(parent, inboxPrefix + id), undefined, parentTags)
   const hasUndone =
     end.kind !== 'done' && child !== undefined && (await mayHaveUndone(stores.engine, childKeyIn(key), child))
   return { ...reportOf(key, end), ...(hasUndone && { hasUndone }), value }

@@ -16,7 +16,13 @@ import type { Engine, Operation } from '../../../../platform/engine.ts'
 import { retentionMsDefault, retentionTimesOf, shortestRetentionMs } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Values } from '../../../contents/client.ts'
-import { referenceConditions, isSameValue, retentionOf, type StoredValue } from '../../../contents/interface.ts'
+import {
+  referenceConditions,
+  isSameValue,
+  labelOf,
+  retentionOf,
+  type StoredValue,
+} from '../../../contents/interface.ts'
 import { type Replaceable, replaceables, type StartOptions } from '../../run-types.ts'
 import { moveOfRun } from '../undos/move-aside.ts'
 import { isOverdue } from '../state/cancelling.ts'
@@ -162,11 +168,12 @@ export async function vacate(
   const state = row.state as EndedState
   const keptKey = replacedKeyOf(key, runIdOf(row))
   const bytes = await contents.load(state.value).catch(recoverWith(undefined, 'content-missing'))
-  const kept = bytes && keptOutcome(run, { ...state, value: await contents.store(bytes, keptKey) }, nowMs)
+  const kept =
+    bytes && keptOutcome(run, { ...state, value: await contents.store(bytes, keptKey, undefined, row.tags) }, nowMs)
   const journal = await readableJournal(engine, run)
   const recorded = journal.flatMap((entry) => ('value' in entry ? [entry.value] : []))
   const values = [row.input, ...(row.formerInputs ?? []), state.value, ...recorded]
-  const then = [...retentionsOf(key, values, nowMs), ...(kept === undefined ? [] : [kept])]
+  const then = [...retentionsOf(run, values, nowMs), ...(kept === undefined ? [] : [kept])]
   await removeRun(engine, run, { ...move, then })
 }
 
@@ -187,15 +194,17 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
     runs: [{ ...writeOf(run, firstRow(spec)), parts: [{ name: cancelPart }] }],
     then: [
       keptOutcome(run, enter.ended('abort', nowMs, { kind: 'cancelled', value: encode(error) }), nowMs),
-      ...retentionsOf(key, isSameValue(row.input, spec.input) ? [] : [row.input], nowMs),
+      ...retentionsOf(run, isSameValue(row.input, spec.input) ? [] : [row.input], nowMs),
     ],
   }
 }
 
 /** Leaves the run's large values to their grace. Their holder is the key of its row, so the next run would keep them alive. */
-function retentionsOf(key: string, values: readonly StoredValue[], nowMs: number): Operation[] {
+function retentionsOf({ key, row }: StoredRun, values: readonly StoredValue[], nowMs: number): Operation[] {
   const large = new Map(
     values.flatMap((value) => (value instanceof Uint8Array ? [] : [[value.digest, value] as const])),
   )
-  return [...large.values()].slice(0, retentionsMax).flatMap((value) => retentionOf(value, rowNameOf(key), nowMs))
+  return [...large.values()]
+    .slice(0, retentionsMax)
+    .flatMap((value) => retentionOf({ ...value, labels: row.tags?.map(labelOf) }, rowNameOf(key), nowMs))
 }

@@ -316,7 +316,7 @@ export class Starts {
     const { template, check } = defersDefaults
       ? { template: given, check: noChange }
       : await this.declared(given, false, isKeyDrawn ? 'provisional' : 'own')
-    const input = await contents.store(template.input, rowNameOf(key))
+    const input = await contents.store(template.input, rowNameOf(key), undefined, template.tags)
     const spec = this.specOf(template, input, startedAtMs, startId, order)
     const decision = await this.decide(isKeyDrawn ? undefined : await readRun(member.engine, key), spec, claim)
     if (decision.kind === 'existing') return noChange

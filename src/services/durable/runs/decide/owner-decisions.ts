@@ -35,6 +35,7 @@ import {
   type StoredEntry,
   type StoredState,
 } from '../state/rows.ts'
+import { tagsBelow } from '../state/inherited-tags.ts'
 import { enter } from '../state/transitions.ts'
 
 /** SQLite reads a row whole to compare its key, so a large page slows down the reads of its neighbours. */
@@ -73,7 +74,7 @@ export const parkedMsMax: number = awakeMsMax + 15_000
 export type ReleaseFields = Pick<RunRow, 'state'> & Partial<RunRow>
 
 /** Splits entries into parts that each fit one transaction. Returns at least one part. */
-export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
+export function commitsOf(entries: readonly Entry[], row: RunRow): (readonly Entry[])[] {
   let part: Entry[] = []
   const parts = [part]
   let sizeBytes = 0
@@ -92,7 +93,8 @@ export function commitsOf(entries: readonly Entry[]): (readonly Entry[])[] {
     }
     part.push(entry)
     sizeBytes += bytesOf(entry)
-    if (entry.kind === 'child') operations += operationsPerChild + mostTagsOf(entry) + Number('deadlineMs' in entry)
+    if (entry.kind === 'child')
+      operations += operationsPerChild + tagsBelow(row).length + mostTagsOf(entry) + Number('deadlineMs' in entry)
     else operations += Number(arrivalOf(entry) !== undefined) + Number(tokenChangeOf(entry) !== undefined)
   }
   return parts

@@ -9,7 +9,6 @@ import { recoverWith } from '../../../../base/cardumen-error.ts'
 import { encode, encodeWithin } from '../../../../base/codec/codec.ts'
 import { toUtf8 } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
-import { tagsMax } from '../../../../platform/job-options.ts'
 import { retentionMsDefault } from '../../../../platform/run-retention.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Values } from '../../../contents/client.ts'
@@ -19,6 +18,7 @@ import { type FailedRun, type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { Declaration } from '../code/declarations.ts'
 import type { Declared, RunTemplate, Starts } from '../create/run-creation.ts'
 import { firstRow, type RunChange, startOf, together } from '../state/run-transactions.ts'
+import { tagsBelow, tagsOf } from '../state/inherited-tags.ts'
 import { lineageBelow } from '../state/run-ancestors.ts'
 import { firstKeyOf } from '../state/moved-runs.ts'
 import { type EndedState, generationOf, runIdOf, type RunRow, type StoredRun } from '../state/rows.ts'
@@ -98,7 +98,9 @@ export async function startOfHandler(
   const key = handlerKeyOf(run.key, generationOf(row), `${parent.id} ${version}`)
   const call = { module, functionName, input, deadlineMs: Infinity, retentionMs: retentionMsDefault }
   const { template, check } = await declaredFor(starts, { ...call, carried, traceContext, given: [] }, own)
-  const spec = starts.specOf(withTagsOf(row, template), await contents.store(input, rowNameOf(key)))
+  const tagged = tagsOf(tagsBelow(row), template.tags)
+  const stored = await contents.store(input, rowNameOf(key), undefined, tagged.tags)
+  const spec = { ...starts.specOf(template, stored), ...tagged }
   const first = firstRow({ ...spec, parent, lineage: lineageBelow(failed), isOfHandler: true, isHandler: true })
   return together(check, startOf(key, first))
 }
@@ -120,11 +122,4 @@ async function declaredFor(starts: Starts, given: RunTemplate, own: Declaration 
   if (!separateQueues.includes(queueOf(current))) return current
   const regional = await byOwn()
   return queueOf(regional) !== queueOf(current) && separateQueues.includes(queueOf(regional)) ? regional : current
-}
-
-/** A handler has a copy of the run's arguments, and may outlive the run. So a deletion by tag must find it too. */
-function withTagsOf({ tags: inherited = [] }: RunRow, template: RunTemplate): RunTemplate {
-  if (inherited.length === 0) return template
-  const tags = [...new Set([...inherited, ...(template.tags ?? [])])].slice(0, tagsMax)
-  return { ...template, tags, given: template.given && ['tags'] }
 }

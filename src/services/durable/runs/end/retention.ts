@@ -12,16 +12,8 @@ import { decodeRow } from '../../../../store/row-formats.ts'
 import { Scanner } from '../../../../store/scanner.ts'
 import { changeOfRun } from '../state/run-transactions.ts'
 import { isKeptFailure, mayStayForParent } from '../state/kept-failures.ts'
-import { movedParentOf } from '../state/moved-runs.ts'
-import {
-  foundPages,
-  hasEnded,
-  outcomeIdOf,
-  readableRunsAt,
-  replacedPrefix,
-  runIdOf,
-  type StoredRun,
-} from '../state/rows.ts'
+import { parentsOf } from '../state/moved-runs.ts'
+import { foundPages, hasEnded, outcomeIdOf, replacedPrefix, type StoredRun } from '../state/rows.ts'
 import { inboxPrefix, readPart } from '../state/run-parts.ts'
 import { readableOrSetAside } from '../state/set-aside.ts'
 import { forgetTrigger, eraseRuns, removeAwaitedRun, removeRun, type ReplacedRow } from '../state/run-removal.ts'
@@ -115,9 +107,7 @@ async function unflag(engine: Engine, entry: RunEntry, untilMs: number): Promise
 /** Whether the parent has yet to get the child's outcome, or waits for a retry that would continue the child. */
 async function isNeededByParent(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
   if (row.parent === undefined || !mayStayForParent(row)) return false
-  const [named] = await readableRunsAt(engine, [row.parent.key])
-  const isSame = named !== undefined && runIdOf(named.row) === (row.parent.id ?? runIdOf(named.row))
-  const parent = isSame ? named : await movedParentOf(engine, row)
+  const [parent] = (await parentsOf(engine, [{ row }])).values()
   if (parent === undefined) return false
   const { state, endedAs } = parent.row
   if (hasEnded(state)) return isKeptFailure(parent.row) || (await isNeededByParent(engine, parent))

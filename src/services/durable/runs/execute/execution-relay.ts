@@ -14,6 +14,7 @@ import type {
 import type { OutputItem } from '../../../../platform/run-output.ts'
 import { idOf, isNote } from '../../journal/entries.ts'
 import { awaitsAny } from '../decide/owner-decisions.ts'
+import { noteReceiptDatabase } from '../state/receipt-databases.ts'
 import { isUntouched } from '../state/rows.ts'
 import type { RunRecord } from './run-record.ts'
 import type { Trial } from './trial.ts'
@@ -40,6 +41,8 @@ export class Relay implements ExecutionEvents {
   #needsClaim = false
   #shieldsCalls = false
   #annotation: Annotation | undefined
+  /** The databases with receipts that have yet to be noted. */
+  #databases: Set<string> | undefined
 
   constructor(record: RunRecord) {
     this.#record = record
@@ -102,6 +105,11 @@ export class Relay implements ExecutionEvents {
     this.#record.wakeup.wake()
   }
 
+  onReceiptIn(database: string): void {
+    this.#databases = (this.#databases ?? new Set<string>()).add(database)
+    this.#record.wakeup.wake()
+  }
+
   onProblem(problem: string | undefined): void {
     this.#annotation = { trouble: problem }
     this.#record.wakeup.wake()
@@ -134,6 +142,12 @@ export class Relay implements ExecutionEvents {
     if (isUntouched(record.row)) await record.storeHasSteps()
     await member.ownership.whenHeld(closed)
     execution.claimed(record.origin)
+  }
+
+  async #noteDatabases(names: ReadonlySet<string>): Promise<void> {
+    const { engine, retry } = this.#record.context
+    this.#databases = undefined
+    for (const name of names) await retry(() => noteReceiptDatabase(engine, name))
   }
 
   #annotate(annotation: Annotation): Promise<void> {
@@ -196,6 +210,7 @@ export class Relay implements ExecutionEvents {
       while (!isParked) {
         const entries = this.#entries
         if (this.#shieldsCalls && record.row.shieldsCalls !== true) await record.update({ shieldsCalls: true })
+        else if (this.#databases !== undefined) await this.#noteDatabases(this.#databases)
         else if (entries !== undefined) {
           this.#entries = undefined
           await record.write(entries)

@@ -7,6 +7,7 @@ import { retentionFor, retentionTimesOf } from '../../../../platform/run-retenti
 import type { LocalWork } from '../code/code.ts'
 import { withInstance } from '../create/key-reuse.ts'
 import { isDrawnKey } from '../create/planner.ts'
+import { inheritedTagsOf, ownTagsOf, tagsOf } from '../state/inherited-tags.ts'
 import { updateOf } from '../state/run-transactions.ts'
 import { foundPages, isUntouched, readableRunsOf, type RunRow, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
@@ -93,7 +94,8 @@ async function resolutionOf(
 ): Promise<Resolution> {
   const deadlineMs = (row.deadlineAtMs ?? Infinity) - row.startedAtMs
   const input = defaults.fromArguments === undefined ? new Uint8Array(0) : await retry(() => contents.load(row.input))
-  const { resolved, key: declaredKey = key } = resolveStored({ ...row, deadlineMs }, defaults, { input, takesKey })
+  const start = { ...row, deadlineMs, tags: ownTagsOf(row) }
+  const { resolved, key: declaredKey = key } = resolveStored(start, defaults, { input, takesKey })
   const { job, retries, attemptTimeoutMs, crashes, tags } = resolved
   // A child has its parent's retention so far.
   const kept = retentionOfChild(row, { type: row.parent?.awaits === true ? 'call' : 'start', retention: resolved })
@@ -106,7 +108,7 @@ async function resolutionOf(
     retries,
     attemptTimeoutMs,
     crashes,
-    tags,
+    ...tagsOf(inheritedTagsOf(row), tags),
     retentionMs,
     retentionByOutcome,
     ...(resolved.deadlineMs !== deadlineMs && { deadlineAtMs: row.startedAtMs + resolved.deadlineMs }),

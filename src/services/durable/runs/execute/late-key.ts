@@ -20,6 +20,7 @@ import {
   startOf,
   together,
 } from '../state/run-transactions.ts'
+import { ownTagsOf } from '../state/inherited-tags.ts'
 import { bellPart, sentPrefix } from '../state/run-parts.ts'
 import { readRun, runIdOf, type RunSpec, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
@@ -87,7 +88,9 @@ async function successorOf(
     }
     await vacate(context, existing, claim, nowMs)
   }
-  const input = await contents.store(await contents.load(row.input), rowNameOf(key))
+  const isShared = row.parent !== undefined && parent === undefined
+  const tags = isShared ? ownTagsOf(settings) : settings.tags
+  const input = await contents.store(await contents.load(row.input), rowNameOf(key), undefined, tags)
   // The run has not begun, so only these fields differ from those of a start.
   const { state: _state, passesTo: _passesTo, lineage, ...started } = row
   const fresh = {
@@ -100,7 +103,8 @@ async function successorOf(
     delayMs: row.delayMs && Math.min(row.delayMs, Math.max(0, nowMs - row.startedAtMs)),
     ...(parent && lineage && { lineage }),
   }
-  const spec = withInstance({ ...fresh, ...settings, input, parent, startId }, claim)
+  const asShared = isShared && { isShared, tags, inheritedTagCount: undefined }
+  const spec = withInstance({ ...fresh, ...settings, ...asShared, input, parent, startId }, claim)
   return { start: startOf(key, firstRow(spec)), runId: runIdOf(spec) }
 }
 

@@ -203,9 +203,9 @@ export class RunRecord {
   }
 
   get origin(): RunOrigin {
-    const { startedAtMs, startId } = this.#row
+    const { startedAtMs, startId, tags } = this.#row
     const { systemId, encryption } = this.context.engine
-    return { systemId, startedAtMs, startId, fence: this.#version, isEncrypted: encryption !== undefined }
+    return { systemId, startedAtMs, startId, fence: this.#version, tags, isEncrypted: encryption !== undefined }
   }
 
   /** The run's input, if that is all of its history and needs no read. It takes the place of `history`. */
@@ -360,7 +360,7 @@ export class RunRecord {
   }
 
   async #writeInParts(entries: readonly Entry[], release: ReleaseFields | undefined): Promise<boolean> {
-    const parts = commitsOf(entries)
+    const parts = commitsOf(entries, this.#row)
     const children = parts.at(-1)?.filter(isChild).length ?? 0
     const isOneCall = children === 1 && entries.length <= entriesWithChildMax && release?.state.kind === 'waiting'
     const last = release === undefined || (children > 0 && !isOneCall) ? [] : (parts.pop() ?? [])
@@ -735,7 +735,8 @@ export class RunRecord {
   }
 
   #store(value: Uint8Array, holder = holderKeyOf(this.key, this.#row.continuation?.generation)): Promise<StoredValue> {
-    return this.context.retry(() => this.context.contents.store(value, holder, this.context.closed))
+    const { retry, contents, closed } = this.context
+    return retry(() => contents.store(value, holder, closed, this.#row.tags))
   }
 }
 

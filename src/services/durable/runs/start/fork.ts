@@ -13,6 +13,7 @@ import { withReadingsOfFork } from '../../journal/recorded-readings.ts'
 import { JournalView } from '../../journal/journal-view.ts'
 import { changeOfRun, firstRow, reservedRow, startOf, together, updateOf, writeOf } from '../state/run-transactions.ts'
 import { appended } from '../decide/owner-decisions.ts'
+import { allTagsOf, ownTagsOf, tagsOf } from '../state/inherited-tags.ts'
 import { isKeptFailure, isSameFailure } from '../state/kept-failures.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
@@ -156,15 +157,20 @@ async function copy(
   guard: WriteGuard,
 ): Promise<boolean> {
   const { key, startId, from } = fork
-  const { module, retries, attemptTimeoutMs, crashes, tags, deadlineAtMs, versions } = source
+  const { module, retries, attemptTimeoutMs, crashes, deadlineAtMs, versions } = source
+  const own = ownTagsOf(source)
+  const inherited = allTagsOf(source).filter((tag) => own?.includes(tag) !== true)
+  const tagged = tagsOf(inherited, own)
   const call = fork.input === undefined ? (source.continuation ?? source) : source
+  const store = (bytes: Uint8Array): Promise<RunSpec['input']> =>
+    contents.store(bytes, holderKeyOf(key), undefined, tagged.tags)
   const held = async (value: RunSpec['input']): Promise<RunSpec['input']> =>
-    value instanceof Uint8Array ? value : await contents.store(await contents.load(value), holderKeyOf(key))
+    value instanceof Uint8Array ? value : await store(await contents.load(value))
   const startedAtMs = clock.wallMs()
   const spec: RunSpec = {
     module,
     functionName: call.functionName,
-    input: await (fork.input === undefined ? held(call.input) : contents.store(fork.input, holderKeyOf(key))),
+    input: await (fork.input === undefined ? held(call.input) : store(fork.input)),
     startedAtMs,
     startId,
     ...retentionFor(retentionTimesOf(source)),
@@ -174,7 +180,7 @@ async function copy(
     ...(retries !== undefined && { retries }),
     ...(attemptTimeoutMs !== undefined && { attemptTimeoutMs }),
     ...(crashes !== undefined && { crashes }),
-    ...(tags !== undefined && { tags }),
+    ...tagged,
     ...(source.given !== undefined && { given: source.given, place: source.place }),
     job: source.job ?? source.formerJob,
     carried: source.carried,

@@ -25,7 +25,7 @@ const declarationPollMs = 50
 const declarationWaitMsMax = 2_000
 
 /** Stored: fields may be added, never renamed. */
-interface StartCall {
+export interface StartCall {
   readonly work: string
   readonly function: string
   readonly arguments: readonly unknown[]
@@ -35,7 +35,7 @@ interface StartCall {
 }
 
 /** Stored, like `StartCall`. */
-interface SendCall {
+export interface SendCall {
   readonly key: string
   readonly name: string
   readonly value: unknown

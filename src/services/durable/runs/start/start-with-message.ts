@@ -45,7 +45,7 @@ export async function startWithMessage(
     if (run === undefined) {
       // A start that brings its own time was staged, and its caller has gone.
       const declared = await starts.declared(template, startedAtMs === undefined)
-      const input = await contents.store(template.input, rowNameOf(key))
+      const input = await contents.store(template.input, rowNameOf(key), undefined, declared.template.tags)
       const spec = starts.specOf(declared.template, input, startedAtMs, startId, claim.order)
       const unreadStarts = fingerprintOf([messageIdOf(0)])
       const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
@@ -56,7 +56,7 @@ export async function startWithMessage(
       continue
     }
     const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
-    if (await joinEarlierMessage(parts, key, message, guard)) return found
+    if (await joinEarlierMessage(parts, run, message, guard)) return found
     if (isFree(run, clock.wallMs(), replace)) {
       const isDiscarded = claim.replace !== undefined || isOver(run.row, clock.wallMs())
       const keepsMessages = !isDiscarded && (await hasOpenMessages(engine, run))

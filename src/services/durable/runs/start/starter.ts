@@ -175,7 +175,10 @@ export class Starter {
       const { key, startId, input } = plan
       if (turn !== undefined) await this.#resends.untilDue(turn, declared.check.conditions[0]?.key)
       if (stagingTurn !== undefined) await this.#stagingResends.untilDue(stagingTurn, attempt.following)
-      const stored = input.length <= inlineBytesMax ? input : await contents.store(input, rowNameOf(key))
+      const stored =
+        input.length <= inlineBytesMax
+          ? input
+          : await contents.store(input, rowNameOf(key), undefined, declared.template.tags)
       const spec = starts.specOf(declared.template, stored, startedAtMs, startId)
       const decision = existing === undefined ? creationOf(spec, plan) : await starts.decide(existing, spec, plan)
       if (decision.kind === 'existing') return decision

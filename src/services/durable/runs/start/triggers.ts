@@ -106,8 +106,8 @@ export async function startTriggered(
       (isSameCarriedValue(latest.row.carried, template.carried) || (await starts.usesExisting(template, plan)))
     const pending = isShared ? latest : undefined
     const run = pending?.key ?? plan.key
-    const input = await contents.store(plan.input, rowNameOf(run))
     const declared = await starts.declared(template, true)
+    const input = await contents.store(plan.input, rowNameOf(run), undefined, declared.template.tags)
     const follows = pending === undefined && latest !== undefined ? await runsToFollow(engine, latest) : undefined
     const nowMs = clock.wallMs()
     const dueAtMs = dueAtMsOf(trigger, last, pending, nowMs, isOpen)

@@ -43,6 +43,24 @@ export function isChildOf({ parent: link }: RunRow, parent: Run): boolean {
   return link.key === parent.key || (link.key === parent.row.movedFrom && (link.id ?? id) === id)
 }
 
+/** The parents of the runs, as far as they exist and can be read. A later run with a parent's key does not count. */
+export async function parentsOf<Child extends Pick<Run, 'row'>>(
+  engine: Engine,
+  runs: readonly Child[],
+): Promise<Map<Child, StoredRun>> {
+  const keys = new Set(runs.flatMap(({ row }) => row.parent?.key ?? []))
+  if (keys.size === 0) return new Map()
+  const named = new Map((await readableRunsAt(engine, [...keys])).map((run) => [run.key, run]))
+  const parentOf = async (run: Child): Promise<[Child, StoredRun][]> => {
+    const link = run.row.parent
+    const found = link && named.get(link.key)
+    const isSame = found !== undefined && runIdOf(found.row) === (link?.id ?? runIdOf(found.row))
+    const parent = isSame ? found : await movedParentOf(engine, run.row)
+    return parent === undefined ? [] : [[run, parent]]
+  }
+  return new Map((await Promise.all(runs.map(parentOf))).flat())
+}
+
 /** The run's parent, if that has moved aside since it started the run. */
 export async function movedParentOf(engine: Engine, { parent: link }: RunRow): Promise<StoredRun | undefined> {
   if (link?.id === undefined) return undefined

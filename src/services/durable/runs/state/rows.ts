@@ -164,6 +164,10 @@ export interface RunSpec extends Retention {
   readonly attemptTimeoutMs?: number | undefined
   readonly crashes?: number | undefined
   readonly tags?: readonly string[] | undefined
+  /** So many of the first `tags` are inherited (`inherited-tags.ts`). Children in older rows have inherited none. */
+  readonly inheritedTagCount?: number | undefined
+  /** A step has started the run as a shared child (`shared-calls.ts`). Unset in older rows. */
+  readonly isShared?: true | undefined
   /** These three are as in `JobSettings`. */
   readonly carried?: Uint8Array | undefined
   readonly given?: readonly string[] | undefined

@@ -50,6 +50,11 @@ export function lacksRoot({ parent, lineage }: RunRow): boolean {
   return lineage === undefined ? parent !== undefined : lineage.lacksRoot === true
 }
 
+/** Whether the run's ancestors had tags, and its lineage has left none of them out. */
+export function hasAllAncestorTags({ lineage }: RunRow): boolean {
+  return lineage?.tags !== undefined && lineage.tags.length < 2 * tagsMax && lineage.lacksRoot !== true
+}
+
 /** The lineage of the run's children. */
 export function lineageBelow(run: Run): Lineage {
   const { lineage, tags: own = [] } = run.row

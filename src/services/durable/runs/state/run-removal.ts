@@ -13,10 +13,12 @@ import { type EndedState, hasEnded, replacedKeyOf, runIdOf, type StoredRun } fro
 export interface ReplacedRow {
   readonly state: EndedState
   readonly replacedAtMs: number
+  /** Unset in older rows. */
+  readonly tags?: readonly string[]
 }
 
 export function keptOutcome({ key, row }: StoredRun, state: EndedState, replacedAtMs: number): Operation {
-  const value = encodeRow({ state, replacedAtMs } satisfies ReplacedRow)
+  const value = encodeRow({ state, replacedAtMs, ...(row.tags && { tags: row.tags }) } satisfies ReplacedRow)
   return { kind: 'put', key: replacedKeyOf(key, runIdOf(row)), value }
 }
 

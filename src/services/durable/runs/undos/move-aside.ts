@@ -129,7 +129,7 @@ async function writeCopy(
   if (reserved?.row.isBeingRemoved !== true) return undefined
   const ifVersion = reserved.version
   const hold = async (values: readonly unknown[]): Promise<void> => {
-    for (const value of values.filter(isReference)) await contents.hold(value, holderKeyOf(key))
+    for (const value of values.filter(isReference)) await contents.hold(value, holderKeyOf(key), row.tags)
   }
   const writes = differencesOf(await partsBelow(engine, key, ''), parts)
   const commits = chunksBySize(writes, ({ value }) => value?.length ?? 0, commitBytesMax).flatMap((some) =>

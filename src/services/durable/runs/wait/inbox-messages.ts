@@ -91,7 +91,7 @@ export async function deliveryOfMessages(
   for (const { key, isKeyChosen, name, bytes, startsRun } of messages) {
     const id = messageIdOf(sent + items.length)
     const holder = rowNameOf(run.key, inboxPrefix + id)
-    const value = await contents.store(bytes, holder)
+    const value = await contents.store(bytes, holder, undefined, run.row.tags)
     conditions.push(...referenceConditions(value, holder))
     items.push({
       kind: 'message',
@@ -163,7 +163,7 @@ export async function storeMessage(
     const [counter, receipt, cancellation, ...laterReceipts] = names.map((name) =>
       found.find((part) => part.name === name),
     )
-    if (receipt !== undefined && (await joinEarlierMessage(parts, key, message, progress))) return
+    if (receipt !== undefined && (await joinEarlierMessage(parts, run, message, progress))) return
     // The receipt comes first: a message without a key of its own has been passed on with another key.
     if ('successor' in run.row.state && admit === undefined)
       return await storeMessage(parts, run.row.state.successor.key, message, progress, { heldUntilMs })
@@ -178,7 +178,7 @@ export async function storeMessage(
     if (needsLiveRun && isCancelling) refusal ??= cancellingRun(key)
     if (refusal !== undefined) {
       // An earlier attempt may have just stored this message, and so ended the run or filled its inbox.
-      if (await joinEarlierMessage(parts, key, message, progress)) return
+      if (await joinEarlierMessage(parts, run, message, progress)) return
       throw refusal
     }
     // A later message that might be repeated, held or refused is left for its own turn.

@@ -16,7 +16,7 @@ import type { Participant } from '../../../../store/participant.ts'
 import { decodeRow, encodeRow } from '../../../../store/row-formats.ts'
 import type { Values } from '../../../contents/client.ts'
 import { inlineBytesMax, referenceConditions } from '../../../contents/interface.ts'
-import type { InboxItem, SpareMessage } from '../state/rows.ts'
+import type { InboxItem, SpareMessage, StoredRun } from '../state/rows.ts'
 import { inboxItemOf, inboxPrefix, partsBelow, readPart, rowOfPart, sentPrefix } from '../state/run-parts.ts'
 import { changeOfRun, inboxWriteOf, partUnchanged, type RunChange, together } from '../state/run-transactions.ts'
 
@@ -45,7 +45,7 @@ export interface UnreadMessage {
  */
 export async function joinEarlierMessage(
   { member: { engine, clock }, contents }: { readonly member: Participant; readonly contents: Values },
-  key: string,
+  { key, row }: Pick<StoredRun, 'key' | 'row'>,
   message: Message,
   guard: WriteGuard,
 ): Promise<boolean> {
@@ -63,7 +63,7 @@ export async function joinEarlierMessage(
     const { part, item } = first
     // A spare outlives this part if it takes the place of the first, so the run holds its value.
     const holder = rowNameOf(key)
-    const value = await contents.store(message.bytes, holder)
+    const value = await contents.store(message.bytes, holder, undefined, row.tags)
     const { name, startsRun } = message
     const spare = { name, atMs: clock.wallMs(), value, ...(startsRun === true && { startsRun }) }
     if ([item, ...(item.spares ?? [])].some((other) => isSameMessage(other, spare))) return true

@@ -1,0 +1,86 @@
+/** What the stages of one erasure share, and which runs and calls are its subject. */
+import { invalidOption } from '../../../../base/cardumen-error.ts'
+import { attempt } from '../../../../base/thrown.ts'
+import { filledPattern } from '../../../../platform/argument-paths.ts'
+import type { WriteGuard } from '../../../../store/engine-request.ts'
+import type { Erasure, Leftover } from '../../run-types.ts'
+import type { KnownDeclaration } from '../code/declarations.ts'
+import type { StartParts, Starts } from '../create/run-creation.ts'
+import type { FailureReports } from '../end/failure-reports.ts'
+import { ErasureNotes } from './erasure-notes.ts'
+
+/** The lists of the result and of the error have this many items at most. */
+const listedMax = 1_000
+
+export interface ScopeParts extends Pick<StartParts, 'member' | 'contents'> {
+  readonly starts: Starts
+  readonly reports?: FailureReports
+}
+
+/** A call that has yet to get the defaults of its function. */
+export interface OpenCall {
+  readonly module: string
+  readonly functionName: string
+  /** Undefined if the caller has given none. */
+  readonly tags: readonly string[] | undefined
+  args(this: void): Promise<unknown>
+}
+
+export class ErasureScope {
+  readonly parts: ScopeParts
+  readonly tag: string
+  readonly notes: ErasureNotes
+  /** Grows with every piece of work. */
+  piecesDone = 0
+  runCount = 0
+  callCount = 0
+  readonly #id: string
+  readonly #waived: Erasure['waived'][number][] = []
+  readonly #shared = new Set<string>()
+  readonly #left = new Map<string, Leftover>()
+  readonly #declarations = new Map<string, KnownDeclaration>()
+
+  constructor(parts: ScopeParts, tag: string) {
+    this.parts = parts
+    this.tag = tag
+    this.notes = new ErasureNotes(parts.member.engine, tag)
+    this.#id = parts.member.crypto.randomBytes(8).toHex()
+  }
+
+  get result(): Erasure {
+    return { id: this.#id, runs: this.runCount, calls: this.callCount, waived: this.#waived, shared: [...this.#shared] }
+  }
+
+  get left(): readonly Leftover[] {
+    return [...this.#left.values()]
+  }
+
+  /** @throws CardumenError why the caller has given up. */
+  onPiece(guard: WriteGuard): void {
+    if (guard.signal.aborted) throw guard.signal.reason
+    this.piecesDone++
+  }
+
+  addWaived(runs: Erasure['waived']): void {
+    this.#waived.push(...runs.slice(0, listedMax - this.#waived.length))
+  }
+
+  addShared(key: string): void {
+    if (this.#shared.size < listedMax) this.#shared.add(key)
+  }
+
+  leave(leftover: Leftover): void {
+    if (this.#left.size < listedMax) this.#left.set(`${leftover.kind} ${leftover.name}`, leftover)
+  }
+
+  /** The tags that the call's run would get. Unlike a start, it passes over a pattern that the arguments do not fit. */
+  async tagsOfCall({ module, functionName, tags, args }: OpenCall): Promise<readonly string[]> {
+    const known = this.#declarations.get(module) ?? (await this.parts.starts.declarations.preview(module))
+    this.#declarations.set(module, known)
+    const defaults = known.functions.get(functionName)
+    const patterns = defaults?.fromArguments?.tags ?? []
+    const values = patterns.length === 0 ? undefined : await args()
+    const filled = patterns.flatMap((each) => attempt(() => filledPattern('tags', each, values, invalidOption)) ?? [])
+    return [...(tags ?? defaults?.tags ?? []), ...filled]
+  }
+}
