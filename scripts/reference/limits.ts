@@ -116,6 +116,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Items of `step.map` at once', 'src/services/durable/replay/step-map.ts', 'concurrencyMax'],
   ['Forks that share the undos of an unfinished run', 'src/services/durable/runs/undos/shared-steps.ts', 'peersMax'],
   ['Tags of a run', 'src/platform/job-options.ts', 'tagsMax'],
+  ['Tags that a child inherits', 'src/services/durable/runs/state/inherited-tags.ts', 'inheritedTagsMax'],
   ['Digits of a whole number in JSON', 'src/base/exact-json.ts', 'wholeDigitsMax'],
   ['Body that `tokenHandler` takes', 'src/http/token-handler.ts', 'bodyBytesMaxDefault'],
   ['Key of a run', 'src/platform/run-keys.ts', 'plainCharactersMax'],

@@ -21,6 +21,7 @@ export function serveLeaseRequests(port: MessagePort, handlers: LeaseHandlers): 
   port.on('message', (requests: readonly Request[]) => {
     for (const request of requests) {
       assert(request.kind !== 'transactions' && request.kind !== 'runs', 'transactions are sent by the main thread')
+      assert(request.kind !== 'forget-history', 'the main thread trims the log')
       if (request.kind === 'suspect') handlers.suspect?.(request.id)
       else if (request.kind === 'stand') handlers.standing.onRequest(request)
       else if (request.kind === 'close') handlers.close(answered)

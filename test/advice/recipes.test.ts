@@ -93,13 +93,14 @@ describe('a recipe on SQLite', () => {
     assert.equal(await at.type('cardumen undelete /older >&2; cardumen cat /older'), 'kept')
   })
 
-  it("deletes one customer's runs", async () => {
+  for (const heading of ['From the command line', 'Delete runs'])
+  it(`deletes one customer's runs: ${heading}`, async () => {
     await using at = operator()
     await using system = await joinSystem({ home: at.box.home })
     await system.serve(shop)
     for (const customer of ['7', '70', '8'])
       await system.open(shop).order.with({ key: customer, tags: [`customer:${customer}`] })(customer)
-    await at.type(recipe('personal-data', 'From the command line or the console'))
+    await at.type(recipe('personal-data', heading))
     assert.deepEqual((await Array.fromAsync(system.runs.list(), ({ key }) => key)).sort(), ['70', '8'])
   })
 

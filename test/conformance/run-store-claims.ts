@@ -256,6 +256,15 @@ export function describeClaims(bed: RunBed): void {
       assert.deepEqual(await bed.claim(), ['a'])
     })
 
+    it('forgets the starts of the groups that an erasure names, and of no others', async () => {
+      await bed.limit({ ratePerGroup: { calls: 1, perMs: hourMs } })
+      for (const group of ['ann', 'bob'])
+        await bed.store.changeQueue(bed.queue, { kind: 'restore-starts', group, starts: [[bed.nowMs(), 1]] })
+      await bed.store.changeQueue(bed.queue, { kind: 'forget-runs', keys: ['gone'], groups: ['ann', 'never'] })
+      await bed.start({ a: ann, b: { group: 'bob' } })
+      assert.deepEqual(await bed.claim(), ['a'])
+    })
+
     for (const [limit, group] of [['rate'], ['ratePerGroup', 'ann']] as const) {
       it(`a ${limit} counts the claims of its last period, and a claim says when it allows another`, async () => {
         const nowMs = bed.nowMs()

@@ -87,14 +87,16 @@ describe('runs.delete', () => {
     await leaveDebts(system, 7, 'erased-marker')
     await leaveDebts(system, 8, 'other-marker')
     const page = readFileSync(new URL('../../docs/guides/operations/personal-data.md', import.meta.url), 'utf8')
-    const program = /```ts\n(.*?)```/s.exec(page)?.[1] ?? assert.fail()
-    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], {
-      env: { ...process.env, CARDUMEN_HOME: home.path },
-    })
-    assert.match(stdout, /^Deleted 5 runs\.\n(Not undone in \S+: charge\n){4}$/)
+    const [erasing = '', deleting = ''] = Array.from(page.matchAll(/```ts\n(.*?)```/gs), ([, program]) => program)
+    const outputOf = async (program: string): Promise<string> => {
+      const env = { ...process.env, CARDUMEN_HOME: home.path }
+      return (await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { env })).stdout
+    }
+    assert.match(await outputOf(deleting), /^Deleted 5 runs\.\n(Not undone in \S+: charge\n){4}$/)
     assert.equal((await Array.fromAsync(system.audit.read())).filter(({ what }) => what === 'undo-waived').length, 4)
     const text = await backupOf(home.path)
     assert.deepEqual([text.includes('erased-marker'), text.includes('other-marker')], [false, true])
+    assert.match(await outputOf(erasing.replace(':7', ':8')), /^Erased 5 runs as \w+\.\n(Not undone in \S+: charge\n){4}$/)
   })
 
   it('takes the runs that have moved from a key, and waives only when asked', async () => {
@@ -178,15 +180,16 @@ describe('runs.delete', () => {
     })
     await system.serve(mail)
     await system.serve(signUp)
-    for (const key of ['ana', 'eva']) {
-      await system.open(signUp).main.with({ key })(key)
+    for (const key of ['ana', 'eva', 'ida']) {
+      await system.open(signUp).main.with({ key, tags: [key] })(key)
       await system.runs.get(`welcome-${key}`).result()
     }
     const purge = async (...words: string[]) => (await box.run(['work', 'runs', '--purge', ...words])).stderr
     assert.match(await purge('ana', '--dry-run'), /would also purge the independent child welcome-ana/)
     assert.match(await purge('ana'), /Purged the independent child welcome-ana/)
     await purge('eva', '--keep-children')
-    assert.deepEqual(await Array.fromAsync(system.runs.list(), ({ key }) => key), ['welcome-eva'])
+    await purge('--tag', 'ida', '--keep-children', '--yes')
+    assert.deepEqual(await Array.fromAsync(system.runs.list(), ({ key }) => key), ['welcome-eva', 'welcome-ida'])
   })
 
   it('says what it has kept, and refuses a filter that would select everything', () =>

@@ -35,7 +35,9 @@ async function plant(system: System): Promise<void> {
   await runs.endings(await system.internals.queues.idOf(queue, {}))
   for (const text of [ana, ben]) {
     const options = { tags: [text], queue, group: text }
-    await Promise.all([1, 100, 1_000, 10_000].map((count) => echo.with({ ...options, key: `${text}-${count}` })(text.repeat(count))))
+    await Promise.all(
+      [1, 100, 1_000, 10_000].map((count) => echo.with({ ...options, key: `${text}-${count}` })(text.repeat(count))),
+    )
     await echo.with({ ...options, key: `${text}-1`, replace: 'ended' })(text)
   }
 }
@@ -80,14 +82,20 @@ describe('an erasure on SQLite', () => {
     await using box = new Sandbox()
     await using system = await join({ home: box.home, logger })
     const worker = await system.serve(shop)
-    const run = await system.open(shop).wait.with({ key: 'stuck', tags: [ana] }).start(ana)
+    const run = await system
+      .open(shop)
+      .wait.with({ key: 'stuck', tags: [ana] })
+      .start(ana)
     await until(async () => (await run.describe()).state === 'waiting')
     await worker.close()
     const erase = (...words: string[]) => box.run(['work', 'erase', '--tag', ana, ...words])
     assert.match((await erase()).stderr, /Erase 1 run for good\?.*Nothing was changed/)
     const failed = await erase('--yes', '--timeout', '100ms', '--json')
     assert.equal(failed.code, 1)
-    assert.partialDeepStrictEqual(JSON.parse(failed.stdout), { isComplete: false, left: [{ kind: 'not-ended', name: 'stuck' }] })
+    assert.partialDeepStrictEqual(JSON.parse(failed.stdout), {
+      isComplete: false,
+      left: [{ kind: 'not-ended', name: 'stuck' }],
+    })
     const { code, stdout } = await erase('--yes', '--force')
     assert.equal(code, 0)
     assert.match(stdout, /^Erased 1 run\. Nothing is left\./)

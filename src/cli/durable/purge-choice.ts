@@ -4,7 +4,7 @@ import { workName } from '../../services/detached/interface.ts'
 import { describeRun, listRuns, movedPrefixOf } from '../../services/durable/runs/read/inspect.ts'
 import type { RunFilter, RunSummary } from '../../services/durable/run-types.ts'
 import { programNameOf } from '../compute/program-owners.ts'
-import { Deletion, type DeletionRules } from '../../services/durable/runs/client.ts'
+import { Deletion, type DeletionRules, inheritsTag, readableRunsAt } from '../../services/durable/runs/client.ts'
 
 interface Wanted {
   readonly filter: RunFilter
@@ -48,6 +48,7 @@ export class PurgeChoice {
     const { named, filter, waivedBy } = this.#wanted
     for await (const run of named ?? listRuns(this.#engine, filter)) {
       if (run.endedAtMs === undefined || !this.#isChosen(run)) continue
+      if (run.parent !== undefined && (await this.#isSparedChild(run.key))) continue
       if (run.owedUndos === undefined || waivedBy !== undefined) yield run
     }
   }
@@ -58,10 +59,10 @@ export class PurgeChoice {
   }
 
   deletion(callbacks: Omit<DeletionRules, 'mayDelete' | 'waivedBy'>): Deletion {
-    const { keepChildren, waivedBy } = this.#wanted
-    const mayDelete: DeletionRules['mayDelete'] = ({ key, row: { state } }, isChild) =>
-      !(isChild && keepChildren === true) &&
-      this.#isChosen({ key, state: state.kind, endedAtMs: 'atMs' in state ? state.atMs : 0 }) &&
+    const { keepChildren, waivedBy, filter } = this.#wanted
+    const mayDelete: DeletionRules['mayDelete'] = ({ key, row }, isChild) =>
+      !(keepChildren === true && (isChild || inheritsTag(row, filter.tag))) &&
+      this.#isChosen({ key, state: row.state.kind, endedAtMs: 'atMs' in row.state ? row.state.atMs : 0 }) &&
       (isChild || this.#listed?.has(key) !== false)
     return new Deletion(this.#engine, { ...callbacks, mayDelete, waivedBy })
   }
@@ -69,6 +70,12 @@ export class PurgeChoice {
   execute(deletion: Deletion): Promise<void> {
     const { key, filter } = this.#wanted
     return key === undefined ? deletion.deleteMatching(filter) : deletion.deleteKey(key)
+  }
+
+  async #isSparedChild(key: string): Promise<boolean> {
+    const { keepChildren, filter } = this.#wanted
+    if (keepChildren !== true || filter.tag === undefined) return false
+    return (await readableRunsAt(this.#engine, [key])).some(({ row }) => inheritsTag(row, filter.tag))
   }
 
   /** Failed runs can still be retried, so they stay unless the key or the state names them, or undos are waived. */

@@ -39,10 +39,10 @@ import {
 } from '../state/rows.ts'
 import { sealedChainsPrefix, sealOf, sealOfChains } from '../state/seals.ts'
 import { callsOf, stillAwaitedAmong } from '../state/shared-calls.ts'
-import { erasurePrefix, type Group, ownerOfRun } from './erasure-notes.ts'
+import { notesPrefix, type Group, ownerOfRun } from './erasure-notes.ts'
 import type { ErasureScope } from './erasure-scope.ts'
 
-const searchedKey = `${erasurePrefix}searched`
+const searchedKey = `${notesPrefix}searched`
 /** A run is committed some time after the time that it has, and clocks differ. */
 const searchOverlapMs = 3_600_000
 /** Further runs without the tag wait for the next search. */

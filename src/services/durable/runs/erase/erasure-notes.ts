@@ -15,7 +15,7 @@ import { isAnyOnDisks, labelOf, ownerOf } from '../../../contents/interface.ts'
 import { firstKeyOf, movedKeyOf } from '../state/moved-runs.ts'
 import { journalIdOf, readableRunOf, runIdOf, type StoredRun } from '../state/rows.ts'
 
-export const erasurePrefix = 'durable/erasure/'
+export const notesPrefix = 'durable/erasure/'
 /** Bounds the memory of an erasure. Each further batch costs another pass over the traces. */
 const ownersPerBatch = 200_000
 
@@ -56,7 +56,7 @@ export class ErasureNotes {
 
   constructor(engine: Engine, tag: string) {
     this.#engine = engine
-    this.#prefix = `${erasurePrefix}${labelOf(tag)}/`
+    this.#prefix = `${notesPrefix}${labelOf(tag)}/`
   }
 
   async addGone(owners: readonly string[], groups: readonly Group[] = []): Promise<void> {

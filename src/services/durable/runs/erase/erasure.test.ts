@@ -52,7 +52,14 @@ const shop = defineWork(
 const keysOf = ({ runs }: System): Promise<string[]> => Array.fromAsync(runs.list(), ({ key }) => key)
 
 async function untilWaiting({ runs, clock }: System, key: string): Promise<void> {
-  while ((await runs.get(key).describe().catch(() => undefined))?.state !== 'waiting')
+  while (
+    (
+      await runs
+        .get(key)
+        .describe()
+        .catch(() => undefined)
+    )?.state !== 'waiting'
+  )
     await sleep(clock, 100, undefined)
 }
 
@@ -82,7 +89,12 @@ async function expire({ internals: { member } }: System, key: string): Promise<v
 async function asOlderRow({ internals: { member } }: System, key: string, hasLineage = true): Promise<void> {
   const run = await existingRun(member.engine, key)
   const startedAtMs = run.row.startedAtMs - 86_400_000
-  const fields = { startedAtMs, tags: undefined, inheritedTagCount: undefined, ...(!hasLineage && { lineage: undefined }) }
+  const fields = {
+    startedAtMs,
+    tags: undefined,
+    inheritedTagCount: undefined,
+    ...(!hasLineage && { lineage: undefined }),
+  }
   assert.ok((await member.engine.transact(updateOf(run, fields as never))).succeeded)
 }
 
@@ -169,12 +181,16 @@ describe('an erasure', () => {
           })
         },
         { members: 2, hosts: 1, sites: 1 },
-      ))
+      ),
+    )
 
   it('names a run that cannot clean up, and ends it with force', () =>
     withJobs(async ({ system }) => {
       const worker = await system.serve(shop)
-      await system.open(shop).wait.with({ key: 'stuck', tags: [tag] }).start('ana')
+      await system
+        .open(shop)
+        .wait.with({ key: 'stuck', tags: [tag] })
+        .start('ana')
       await untilWaiting(system, 'stuck')
       await worker.close()
       assert.deepEqual(await leftBy(system, { timeoutMs: 500 }), ['not-ended stuck'])
@@ -185,7 +201,10 @@ describe('an erasure', () => {
   for (const tags of [[], [tag]])
     it(`never cancels a shared child ${tags.length > 0 ? 'with the tag, and names it' : 'without the tag'}`, () =>
       withShop(async (system) => {
-        await system.open(shop).share.with({ key: 'ana', tags: [tag] }).start(tags)
+        await system
+          .open(shop)
+          .share.with({ key: 'ana', tags: [tag] })
+          .start(tags)
         await untilWaiting(system, 'shared/called')
         const other = await system.open(shop).share.with({ key: 'ben' }).start(tags)
         await untilWaiting(system, 'ben')
@@ -199,7 +218,10 @@ describe('an erasure', () => {
 
   it('spares a run that a program has started while the run of another customer awaits it', () =>
     withShop(async (system) => {
-      await system.open(shop).order.with({ key: 'shared', tags: [tag] }).start('common', false)
+      await system
+        .open(shop)
+        .order.with({ key: 'shared', tags: [tag] })
+        .start('common', false)
       await system.open(shop).share.with({ key: 'ben' }).start([])
       await untilWaiting(system, 'ben')
       assert.deepEqual(await leftBy(system), ['shared shared'])
@@ -223,7 +245,8 @@ describe('an erasure', () => {
       const leave = (text: string): Promise<string> => step.start('child', shop.wait, text)
       const work = defineWork('leaving', { leave })
       await system.serve(work)
-      const start = (name: string) => system.open(work).leave.with({ key: 'k', tags: [`customer:${name}`], replace: 'ended' })(name)
+      const start = (name: string) =>
+        system.open(work).leave.with({ key: 'k', tags: [`customer:${name}`], replace: 'ended' })(name)
       const child = await start('ben')
       await start('ana')
       await system.runs.erase({ tag })
@@ -273,7 +296,8 @@ describe('an erasure', () => {
         })
       },
       { members: 2, hosts: 2, sites: 1 },
-    ))
+    ),
+  )
 
   it('refuses anything but one tag', () =>
     withJobs(async ({ system }) => {

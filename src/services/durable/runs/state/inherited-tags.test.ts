@@ -67,11 +67,17 @@ describe('a child', () => {
       const work = defineWork('main', { main, quick, refund }, { cleanups: 'declared' })
       await system.serve(work)
       const keys = ['p', 'p/quick', 'p/refund']
-      const run = await system.open(work).main.with({ key: 'p', tags: ['a'] }).start()
+      const run = await system
+        .open(work)
+        .main.with({ key: 'p', tags: ['a'] })
+        .start()
       while ((await run.describe()).wakeAtMs === undefined) await sleep(system.clock, 100, undefined)
       await run.cancel()
       while ((await keysOf(system, 'a')).length < keys.length) await sleep(system.clock, 100, undefined)
-      assert.deepEqual(await system.runs.delete({ tag: 'a' }), { deleted: 0, kept: [{ key: 'p', reason: 'not-ended' }] })
+      assert.deepEqual(await system.runs.delete({ tag: 'a' }), {
+        deleted: 0,
+        kept: [{ key: 'p', reason: 'not-ended' }],
+      })
       const { engine } = system.internals.member
       assert.deepEqual(await withoutAwaitedHeirs(engine, keys, 'a'), ['p'])
       assert.deepEqual(await withoutAwaitedHeirs(engine, keys.slice(1), 'a'), keys.slice(1))
