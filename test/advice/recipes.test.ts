@@ -94,15 +94,15 @@ describe('a recipe on SQLite', () => {
   })
 
   for (const heading of ['From the command line', 'Delete runs'])
-  it(`deletes one customer's runs: ${heading}`, async () => {
-    await using at = operator()
-    await using system = await joinSystem({ home: at.box.home })
-    await system.serve(shop)
-    for (const customer of ['7', '70', '8'])
-      await system.open(shop).order.with({ key: customer, tags: [`customer:${customer}`] })(customer)
-    await at.type(recipe('personal-data', heading))
-    assert.deepEqual((await Array.fromAsync(system.runs.list(), ({ key }) => key)).sort(), ['70', '8'])
-  })
+    it(`deletes one customer's runs: ${heading}`, async () => {
+      await using at = operator()
+      await using system = await joinSystem({ home: at.box.home })
+      await system.serve(shop)
+      for (const customer of ['7', '70', '8'])
+        await system.open(shop).order.with({ key: customer, tags: [`customer:${customer}`] })(customer)
+      await at.type(recipe('personal-data', heading))
+      assert.deepEqual((await Array.fromAsync(system.runs.list(), ({ key }) => key)).sort(), ['70', '8'])
+    })
 
   for (const [page, heading] of [
     ['get-room-back', 'Get room back after a backlog'],

@@ -75,7 +75,10 @@ export const recipes: Readonly<Record<string, Readonly<Record<string, readonly E
     'Revoke the root': [inYear('revokes the root')],
     'Replace the keys': [inYear('replaces the keys')],
   },
-  'personal-data': { 'From the command line': [followed("deletes one customer's runs")], 'Delete runs': [followed("deletes one customer's runs")] },
+  'personal-data': {
+    'From the command line': [followed("deletes one customer's runs")],
+    'Delete runs': [followed("deletes one customer's runs")],
+  },
   postgres: {
     PostgreSQL: [startsProgram],
     'Copies of the database': [words('cli/discard', "keeps a copy from refunding production's order")],

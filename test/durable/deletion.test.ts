@@ -96,7 +96,10 @@ describe('runs.delete', () => {
     assert.equal((await Array.fromAsync(system.audit.read())).filter(({ what }) => what === 'undo-waived').length, 4)
     const text = await backupOf(home.path)
     assert.deepEqual([text.includes('erased-marker'), text.includes('other-marker')], [false, true])
-    assert.match(await outputOf(erasing.replace(':7', ':8')), /^Erased 5 runs as \w+\.\n(Not undone in \S+: charge\n){4}$/)
+    assert.match(
+      await outputOf(erasing.replace(':7', ':8')),
+      /^Erased 5 runs as \w+\.\n(Not undone in \S+: charge\n){4}$/,
+    )
   })
 
   it('takes the runs that have moved from a key, and waives only when asked', async () => {

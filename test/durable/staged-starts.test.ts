@@ -120,6 +120,16 @@ describe('a start that is committed and still staged', needsPostgres, () => {
     })
   })
 
+  it('is dropped by an erasure, with the messages that follow it, on every route', async () => {
+    const schema = new URL(engine).searchParams.get('schema')
+    await commit('remind', 'ida', { key: 'of-ida' }, true)
+    await commit('remind', 'ida', {})
+    await database.query(`select ${schema}.start('mails', 'remind', '["ida"]'), ${schema}.send('of-ida', 'note', '1')`)
+    const other = await commit('remind', 'ivo', later)
+    assert.partialDeepStrictEqual(await system.runs.erase({ tag: 'user:ida' }), { runs: 0, calls: 4 })
+    assert.deepEqual([await stateOf(other), await system.internals.member.engine.staging?.count()], ['waiting', 0])
+  })
+
   it('does not repeat a run that is deleted after the commit', async () => {
     const deletions: ((key: string) => Promise<unknown>)[] = [
       (key) => system.runs.delete({ prefix: key }),

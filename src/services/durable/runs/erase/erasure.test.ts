@@ -165,7 +165,7 @@ describe('an erasure', () => {
             let writes = 0
             for (const name of ['transact', 'put'] as const) {
               const write = engine[name].bind(engine) as (...args: unknown[]) => never
-              engine[name] = (...args: unknown[]) => {
+              engine[name] = (...args: unknown[]): Promise<never> => {
                 if (++writes <= writesMax) return write(...args)
                 cut.abort()
                 return Promise.reject(new CardumenError('closed', 'The member is cut off.'))
