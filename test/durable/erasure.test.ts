@@ -1,10 +1,13 @@
 /** Erases a customer on real engines, and at once searches every byte of the state folder and of a dump, logs included. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { DatabaseSync } from 'node:sqlite'
 import { after, before, describe, it } from 'node:test'
 import pg from 'pg'
 import { defineWork, type IncompleteErasure, join, step, type System } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
+import { rewrittenInMemoryBytesMax } from '../../src/engines/sqlite/sqlite-bounds.ts'
+import { valueBytesMax } from '../../src/platform/engine.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { textOf } from '../secrets/fixtures/planted-text.ts'
 import { folderBytes, postgresBytes, type StoredBytes, textsIn } from '../secrets/stored-bytes.ts'
@@ -76,6 +79,21 @@ describe('an erasure on SQLite', () => {
     await system.runs.erase({ tag: ana })
     assertOnlyBen(await folderBytes(box.home))
     assert.equal(await system.runs.get(`${ben}-1`).result(), ben)
+  })
+
+  it('continues in a copy of a large file', slow, async () => {
+    await using box = new Sandbox()
+    await using system = await join({ home: box.home })
+    await plant(system)
+    const { engine } = system.internals.member
+    const filler = new Uint8Array(valueBytesMax)
+    for (let size = 0; size <= rewrittenInMemoryBytesMax; size += filler.length)
+      await engine.put(`filler/${size}`, filler)
+    const { address } = system.internals.member
+    await system.runs.erase({ tag: ana })
+    const filesWith = (text: string): string => spawnSync('grep', ['-rl', text, box.home], { encoding: 'utf8' }).stdout
+    assert.match(filesWith(ben), /state\.1-\w+\.db/)
+    assert.deepEqual([filesWith(ana), system.internals.member.address], ['', address])
   })
 
   it('is a command that asks, fails while a run cannot clean up, and then follows its own advice', slow, async () => {

@@ -102,11 +102,12 @@ export class Compaction {
 
   /**
    * Writes the file again from its rows. Nothing less removes deleted bytes from the pages that SQLite has split or used again.
-   * Call it under the write lock, outside a transaction. False if the disk has no room for it.
+   * Call it after BEGIN; it commits. False if the disk has no room for it.
    */
   rewrite(): boolean {
     const { database } = this.#connection
     const { usedBytes } = spaceOf(this.#connection)
+    database.exec('COMMIT')
     if (!this.#room.fitsBriefly(usedBytes)) return false
     if (usedBytes > rewrittenInMemoryBytesMax) database.exec('PRAGMA temp_store = FILE')
     try {

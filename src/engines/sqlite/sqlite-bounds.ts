@@ -28,7 +28,7 @@ export const freeBytesKeptMin = 16 * mebibyte
 export const freeShareKeptMax = 1 / 4
 /** An older file without `auto_vacuum` must be rewritten once before it can shrink. That blocks all writers, so it must be small. */
 export const rewrittenBytesMax = 16 * mebibyte
-/** An erasure rewrites a file of any size. One above this goes through a temporary file instead of memory. */
+/** An erasure replaces a larger file by a copy. Where that is not possible, it rewrites it through a temporary file. */
 export const rewrittenInMemoryBytesMax = 64 * mebibyte
 /** An erasure waits this long for readers to leave SQLite's log, and then continues in a copy of the state. */
 export const erasureWaitMsMax = 2_000

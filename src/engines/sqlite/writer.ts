@@ -18,6 +18,7 @@ import {
   erasureWaitMsMax,
   lockWaitMsMax,
   logFileWaitMsMax,
+  rewrittenInMemoryBytesMax,
   stalledMs,
   switchHoldMs,
 } from './sqlite-bounds.ts'
@@ -196,25 +197,33 @@ export class Writer {
     return { ...committed, answers: answers as Answer[] }
   }
 
-  /** If the others switch to a copy meanwhile, that has only the rows, like the rewritten file. */
+  /** A copy of the state has only the rows, like a rewritten file, and takes a third of the writes. */
   #forgetHistory(upTo: number): Failure | undefined {
     try {
-      for (;;) {
+      for (let isLeft = true; isLeft;) {
         if (!this.#begin('FULL')) return lockHeld(this.#rescue.obstacle)
-        if (!this.#compaction.trim(upTo)) break
+        isLeft = this.#compaction.trim(upTo)
         this.#unlock()
         this.#shortenLogFile()
       }
+      const { usedBytes } = spaceOf(this.#connection)
+      if (usedBytes > rewrittenInMemoryBytesMax && this.#hasLeftFile()) return undefined
+      if (!this.#begin('FULL')) return lockHeld(this.#rescue.obstacle)
       const isRewritten = this.#compaction.rewrite()
       this.#unlock()
       if (!isRewritten) return noRoomToRewrite
-      if (this.#priority.take(() => this.#logFile.tryEmpty(), erasureWaitMsMax)) return undefined
-      const { path } = this.#connection
-      this.#leaveLogFile()
-      return this.catchUp() ?? (this.#connection.path === path ? logInUse : undefined)
+      const isEmptied = this.#priority.take(() => this.#logFile.tryEmpty(), erasureWaitMsMax)
+      return isEmptied || this.#hasLeftFile() ? undefined : logInUse
     } catch (error) {
       return this.#rollBack(isBusy(error) ? lockHeld(undefined) : this.#explain(error, 'no'))
     }
+  }
+
+  /** Continues in a copy of the state if it can. */
+  #hasLeftFile(): boolean {
+    const { path } = this.#connection
+    this.#leaveLogFile(lockWaitMsMax)
+    return this.catchUp() === undefined && this.#connection.path !== path
   }
 
   /** Each run has pages in several indexes, so the reserve of a full disk holds the removal of only a few hundred. */
@@ -345,8 +354,8 @@ export class Writer {
   }
 
   /** Holds the write lock, so that the copy stays complete. */
-  #leaveLogFile(): void {
-    if (!this.#priority.take(() => this.#tryBegin(), logFileWaitMsMax)) return
+  #leaveLogFile(waitMsMax: number = logFileWaitMsMax): void {
+    if (!this.#priority.take(() => this.#tryBegin(), waitMsMax)) return
     this.#rescue.attempt(() => this.#follow())
     this.#unlock()
   }

@@ -4,11 +4,13 @@
  */
 import { concatBytes } from '../../../../base/bytes.ts'
 import { recoverWith } from '../../../../base/cardumen-error.ts'
+import { chunksOf } from '../../../../base/chunks.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { fromUtf8Lenient } from '../../../../base/text.ts'
 import { attempt } from '../../../../base/thrown.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
-import type { StagedRow } from '../../../../platform/staging.ts'
+import type { StagedRow, Staging } from '../../../../platform/staging.ts'
 import { workModuleOf } from '../../../../platform/work-targets.ts'
 import { carriedStaging } from '../../../../store/carried-staging.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
@@ -24,6 +26,8 @@ import {
 import { ownerOf, type StoredValue } from '../../../contents/interface.ts'
 import type { SendCall, StartCall } from '../start/sql-calls.ts'
 import type { StagedMessage, StagedStart } from '../start/staged-runs.ts'
+import { isBeingCancelled } from '../state/cancelling.ts'
+import { hasEnded, readRun, unlessUnreadable } from '../state/rows.ts'
 import { ownerOfRun } from './erasure-notes.ts'
 import type { ErasureScope } from './erasure-scope.ts'
 
@@ -31,50 +35,81 @@ import type { ErasureScope } from './erasure-scope.ts'
 interface Subject {
   readonly key: string | undefined
   readonly tags: readonly string[]
+  readonly isStart: boolean
 }
+
+const unrelated: Subject = { key: undefined, tags: [], isStart: false }
+const rowsPerDrop = 1_024
+const empty = new Uint8Array(0)
 
 /** @param owners - those of the runs that are gone. It adds those of the calls that it removes. */
 export async function eraseCalls(scope: ErasureScope, owners: Set<string>, guard: WriteGuard): Promise<void> {
   const { engine } = scope.parts.member
-  /** Resolves to the owners that go with the call, or to undefined if it stays. */
-  const ownersOf = async (write: StagedWrite | undefined, id: string): Promise<string[] | undefined> => {
-    scope.onPiece(guard)
-    if (write === undefined || write.kind === 'damaged' || write.kind === 'newer') {
-      const message = `This staged or refused call cannot be read, and may have the tag. "cardumen work staged" lists such calls.`
-      scope.leave({ kind: 'unreadable', name: id, message })
-      return undefined
-    }
-    const { key, tags } = await subjectOf(scope, write)
-    const hasTag = tags.includes(scope.tag)
-    if (!hasTag && (tags.length > 0 || key === undefined || !owners.has(ownerOfRun(key)))) return undefined
-    // A run that has the key by now is another's.
-    if (key !== undefined && (await engine.runs.read([key])).length === 0) return [ownerOfRun(key)]
-    return hasTag ? [] : undefined
-  }
-  const note = async (gone: readonly string[]): Promise<void> => {
-    await scope.notes.addGone(gone)
-    for (const owner of gone) owners.add(owner)
-  }
-  for (const staging of [engine.staging ?? [], carriedStaging(engine)].flat())
-    for await (const rows of stagedPages(staging)) {
-      const erased: StagedRow[] = []
-      for (const row of rows) {
-        const gone = await ownersOf(writeOf(row), row.id)
-        if (gone === undefined) continue
-        await note(gone.filter((owner) => !owners.has(owner)))
-        erased.push(row)
-      }
-      if (erased.length > 0) await dropStaged(engine, staging, erased)
-      scope.callCount += erased.length
-    }
+  if (engine.staging !== undefined) await eraseStaged(scope, engine.staging, owners, guard)
+  await eraseStaged(scope, carriedStaging(engine), owners, guard)
   for await (const refused of refusedWrites(engine)) {
+    scope.onPiece(guard)
     const key = refusedPrefix + refused.id
-    const gone = await ownersOf(await writeOfRefused(scope, refused), refused.id)
-    if (gone === undefined) continue
-    await note([...gone, ownerOf(key)])
+    const subject = await subjectOf(scope, await writeOfRefused(scope, refused), refused.id)
+    if (!(await isErased(scope, subject, owners))) continue
+    await addOwners(scope, owners, [ownerOf(key), ...(await freeOwnersOf(engine, subject))])
     await scope.notes.addValues(piecesOf(refused).flatMap((piece) => (piece instanceof Uint8Array ? [] : piece.digest)))
     if ((await engine.delete(key)) !== undefined) scope.callCount++
   }
+}
+
+async function eraseStaged(
+  scope: ErasureScope,
+  staging: Staging,
+  owners: Set<string>,
+  guard: WriteGuard,
+): Promise<void> {
+  const { engine, clock } = scope.parts.member
+  const erased: StagedRow[] = []
+  /** The keys that erased starts would have got. The messages that follow are for their runs, and not for the present ones. */
+  const claimed = new Set<string>()
+  for await (const rows of stagedPages(staging)) {
+    const gone: string[] = []
+    for (const row of rows) {
+      scope.onPiece(guard)
+      const subject = await subjectOf(scope, writeOf(row), row.id)
+      const { key, isStart } = subject
+      if (key !== undefined && isStart) claimed.delete(key)
+      const follows = key !== undefined && claimed.has(key)
+      if (!follows && !(await isErased(scope, subject, owners))) continue
+      erased.push({ id: row.id, partition: '', value: empty })
+      if (key === undefined || !isStart) continue
+      const run = await readRun(engine, key).catch(unlessUnreadable)
+      if (run === undefined || hasEnded(run.row.state) || (await isBeingCancelled(engine, run, clock.wallMs())))
+        claimed.add(key)
+      gone.push(...(await freeOwnersOf(engine, subject)))
+    }
+    await addOwners(scope, owners, gone)
+  }
+  // The last goes first, since a message would take effect once the start before it is gone.
+  for (const rows of chunksOf(erased.reverse(), rowsPerDrop)) {
+    scope.onPiece(guard)
+    await dropStaged(engine, staging, rows)
+    scope.callCount += rows.length
+  }
+}
+
+async function isErased({ tag, parts }: ErasureScope, subject: Subject, owners: ReadonlySet<string>): Promise<boolean> {
+  const { key, tags } = subject
+  if (tags.length > 0) return tags.includes(tag)
+  return (
+    key !== undefined && owners.has(ownerOfRun(key)) && (await freeOwnersOf(parts.member.engine, subject)).length > 0
+  )
+}
+
+/** The owner of the call's key, unless a run has that key. Such a run may be another's. */
+async function freeOwnersOf(engine: Engine, { key }: Subject): Promise<string[]> {
+  return key !== undefined && (await engine.runs.read([key])).length === 0 ? [ownerOfRun(key)] : []
+}
+
+async function addOwners({ notes }: ErasureScope, owners: Set<string>, gone: readonly string[]): Promise<void> {
+  await notes.addGone(gone)
+  for (const owner of gone) owners.add(owner)
 }
 
 function piecesOf({ kept = [] }: RefusedWrite): readonly StoredValue[] {
@@ -86,7 +121,7 @@ async function writeOfRefused(
   { parts: { contents } }: ErasureScope,
   refused: RefusedWrite & { readonly id: string },
 ): Promise<StagedWrite | undefined> {
-  const { id, kind = '', subject, kept, bytes = new Uint8Array(0) } = refused
+  const { id, kind = '', subject, kept, bytes = empty } = refused
   if (kept === undefined) return { kind: kind.endsWith('-json') ? kind : '', subject, bytes }
   const pieces = await Promise.all(piecesOf(refused).map((piece) => contents.load(piece))).catch(
     recoverWith(undefined, 'content-missing'),
@@ -94,31 +129,42 @@ async function writeOfRefused(
   return pieces && writeOf({ id: refusedPrefix + id, value: concatBytes(pieces) })
 }
 
-async function subjectOf(scope: ErasureScope, write: StagedWrite): Promise<Subject> {
+/** A call that cannot be read is named as left. */
+async function subjectOf(scope: ErasureScope, write: StagedWrite | undefined, id: string): Promise<Subject> {
+  if (write === undefined || write.kind === 'damaged' || write.kind === 'newer') {
+    const message = 'This staged or refused call cannot be read, and may have the tag. "cardumen work staged" lists it.'
+    scope.leave({ kind: 'unreadable', name: id, message })
+    return unrelated
+  }
   switch (write.kind) {
     case 'start': {
       const { claim, template, bytes } = write as StagedStart
       const { module, functionName, given, tags = [] } = template
-      if (given === undefined) return { key: claim.key, tags }
+      if (given === undefined) return { key: claim.key, tags, isStart: true }
       const args = async (): Promise<unknown> => attempt(() => decode(bytes))
       const call = { module, functionName, tags: given.includes('tags') ? tags : undefined, args }
-      return { key: claim.key, tags: await scope.tagsOfCall(call) }
+      return { key: claim.key, tags: (await scope.declaredFor(call)).tags, isStart: true }
     }
     case 'start-json': {
       const call = callIn(write) as Partial<StartCall>
       const { key, tags } = call.options ?? {}
       const module = attempt(() => workModuleOf(call.work as string)) ?? ''
-      const open = { module, functionName: call.function ?? '', tags, args: async () => call.arguments }
-      return { key: attempt(() => keyOfText(key as string)), tags: await scope.tagsOfCall(open) }
+      const args = async (): Promise<unknown> => call.arguments
+      const declared = await scope.declaredFor({ module, functionName: call.function ?? '', tags, args })
+      return { key: storedKeyOf(key ?? declared.key), tags: declared.tags, isStart: true }
     }
     case 'send':
     case 'send-after-sql':
-      return { key: (write as StagedMessage).run, tags: [] }
+      return { ...unrelated, key: (write as StagedMessage).run }
     case 'send-json':
-      return { key: attempt(() => keyOfText((callIn(write) as SendCall).key)), tags: [] }
+      return { ...unrelated, key: storedKeyOf((callIn(write) as Partial<SendCall>).key) }
     default:
-      return { key: undefined, tags: [] }
+      return unrelated
   }
+}
+
+function storedKeyOf(text: string | undefined): string | undefined {
+  return text === undefined ? undefined : attempt(() => keyOfText(text))
 }
 
 function callIn({ bytes }: StagedWrite): object {

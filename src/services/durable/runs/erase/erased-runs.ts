@@ -136,7 +136,11 @@ export class ErasedRuns {
       const untaggedBefore = this.#untagged.size
       await this.#cancelAll(guard)
       let found = 0
-      for await (const page of this.#pages(guard)) found += await this.#delete(readableRunsOf(page), guard)
+      for await (const page of this.#pages(guard)) {
+        found += page.length
+        await this.#delete(readableRunsOf(page), guard)
+        this.#options.onProgress(Math.max(0, this.#unfinished - (this.#scope.runCount - deletedBefore)))
+      }
       const isStill = this.#scope.runCount === deletedBefore && this.#untagged.size === untaggedBefore
       if (isStill && this.#unfinished === 0) return
       const count = found + this.#unfinished
@@ -255,8 +259,7 @@ export class ErasedRuns {
     return this.#spared.size > 0 && allAncestorsOf(row).some((digest) => this.#spared.has(digest))
   }
 
-  /** Returns the number of runs that it has looked at. */
-  async #delete(runs: readonly StoredRun[], guard: WriteGuard): Promise<number> {
+  async #delete(runs: readonly StoredRun[], guard: WriteGuard): Promise<void> {
     const scope = this.#scope
     const ended = runs.filter((run) => hasEnded(run.row.state) && !this.#isBelowSpared(run))
     const [shared, parents] = await Promise.all([this.#sharedAmong(ended), parentsOf(this.#engine, ended)])
@@ -283,8 +286,6 @@ export class ErasedRuns {
       const others = kept.flatMap(({ key, reason }) => (reason === 'shared' ? key : []))
       for (const run of await readableRunsAt(this.#engine, others)) if (!this.has(run)) scope.addShared(run.key)
     }
-    this.#options.onProgress(this.#unfinished)
-    return runs.length
   }
 
   async #beforeRemoval(
@@ -367,7 +368,7 @@ export class ErasedRuns {
       return bytes && attempt(() => decode(bytes))
     }
     const tags = given.includes('tags') ? (ownTagsOf(row) ?? []) : undefined
-    return await this.#scope.tagsOfCall({ module, functionName, tags, args })
+    return (await this.#scope.declaredFor({ module, functionName, tags, args })).tags
   }
 }
 

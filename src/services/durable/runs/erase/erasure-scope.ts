@@ -73,14 +73,18 @@ export class ErasureScope {
     if (this.#left.size < listedMax) this.#left.set(`${leftover.kind} ${leftover.name}`, leftover)
   }
 
-  /** The tags that the call's run would get. Unlike a start, it passes over a pattern that the arguments do not fit. */
-  async tagsOfCall({ module, functionName, tags, args }: OpenCall): Promise<readonly string[]> {
+  /** The tags and the declared key that the call's run would get. Unlike a start, it passes over a pattern that does not fit. */
+  async declaredFor(call: OpenCall): Promise<{ readonly tags: readonly string[]; readonly key: string | undefined }> {
+    const { module, functionName } = call
     const known = this.#declarations.get(module) ?? (await this.parts.starts.declarations.preview(module))
     this.#declarations.set(module, known)
-    const defaults = known.functions.get(functionName)
-    const patterns = defaults?.fromArguments?.tags ?? []
-    const values = patterns.length === 0 ? undefined : await args()
-    const filled = patterns.flatMap((each) => attempt(() => filledPattern('tags', each, values, invalidOption)) ?? [])
-    return [...(tags ?? defaults?.tags ?? []), ...filled]
+    const { tags: declared = [], fromArguments: patterns } = known.functions.get(functionName) ?? {}
+    const args = patterns === undefined ? undefined : await call.args()
+    const filled = (option: 'key' | 'tags', pattern: string): string | undefined =>
+      attempt(() => filledPattern(option, pattern, args, invalidOption))
+    return {
+      tags: [...(call.tags ?? declared), ...(patterns?.tags ?? []).flatMap((pattern) => filled('tags', pattern) ?? [])],
+      key: patterns?.key && filled('key', patterns.key),
+    }
   }
 }
