@@ -168,7 +168,10 @@ describe('a rotation', () => {
     await using system = await join({ home: sandbox.home, encryptionKey: env.NEXT, logger })
     assert.equal((await start(system, large('first'))).isNew, false)
     await assert.rejects(start(system, large('other')), { code: 'run-exists' })
-    await system.open(jobs).hold.with({ key: 'order', message: { name: 'go', value: true } }).start('second')
+    await system
+      .open(jobs)
+      .hold.with({ key: 'order', message: { name: 'go', value: true } })
+      .start('second')
     const moved = (await Array.fromAsync(system.runs.list())).find(({ key }) => key !== 'order') ?? assert.fail()
     await system.internals.contents.upkeep()
     const { entries } = await system.internals.member.engine.list('content/')
@@ -254,7 +257,9 @@ it('the collector of files and rekey find the capabilities in encrypted values',
   const kept = [...files].filter(([, file]) => marking.mentionsOf(objectIn(file)) > 0).map(([name]) => name)
   assert.deepEqual(kept, ['run', 'large value', 'object', 'topic'])
 
-  const { stdout } = await sandbox.run(['rekey', '--dry-run', '--json'], { env: { CARDUMEN_ENCRYPTION_KEY: encryptionKey } })
+  const { stdout } = await sandbox.run(['rekey', '--dry-run', '--json'], {
+    env: { CARDUMEN_ENCRYPTION_KEY: encryptionKey },
+  })
   const { runs, objects, rows } = JSON.parse(stdout) as RekeyReport
   assert.deepEqual([runs, objects], [['large', 'small'], ['/box']])
   assert.ok(rows.some((key) => key.startsWith('topic/log/')))
@@ -295,7 +300,10 @@ describe('on PostgreSQL', needsPostgres, () => {
       const offer = { ...readyJob.facts, queues: any, routes: any, worker: 'worker', whilePresent: 'worker' }
       const atStart = proxy.statements
       for (const key of ['a', 'b', 'c']) {
-        await engine.transact({ then: [], runs: [{ key, ifVersion: 0, put: { ...readyJob, input: Uint8Array.of(1) } }] })
+        await engine.transact({
+          then: [],
+          runs: [{ key, ifVersion: 0, put: { ...readyJob, input: Uint8Array.of(1) } }],
+        })
         const rest = { nowMs: Date.now(), runsMax: 1, afterQueue: '', others: [], label: '', marked: [] }
         const [{ version, facts, input } = assert.fail()] = (await engine.runs.claim({ ...offer, ...rest })).runs
         assert.deepEqual(input, Uint8Array.of(1))
@@ -316,7 +324,9 @@ describe('on PostgreSQL', needsPostgres, () => {
     await assert.rejects(system.open(jobs).fail(0), /Ana/)
     assert.equal((await sandbox.run(['work', 'views'], { env })).code, 0)
     const views = `${new URL(engine).searchParams.get('schema')}_views`
-    assert.deepEqual(await server.sql(`select state, error from ${views}.work_runs`), [{ state: 'failed', error: '[encrypted]' }])
+    assert.deepEqual(await server.sql(`select state, error from ${views}.work_runs`), [
+      { state: 'failed', error: '[encrypted]' },
+    ])
     assert.deepEqual(await server.sql(`select name, state, error from ${views}.work_steps`), [
       { name: 'charge', state: 'failed', error: '[encrypted]' },
     ])
@@ -337,9 +347,13 @@ describe('on PostgreSQL', needsPostgres, () => {
 
   it('a page of staged rows that is full as it is stored counts as full', async () => {
     await using sandbox = new Sandbox()
-    await using engine = await openEngine(sandbox.folder, undefined, { engine: server.newSystem(), encryptionKey: newKey() })
+    await using engine = await openEngine(sandbox.folder, undefined, {
+      engine: server.newSystem(),
+      encryptionKey: newKey(),
+    })
     const value = new Uint8Array(bytesPerRead - 1)
-    for (const id of ['first', 'second']) await engine.staging?.add({ id, partition: id, value: id === 'first' ? value : value.slice(0, 1) })
+    for (const id of ['first', 'second'])
+      await engine.staging?.add({ id, partition: id, value: id === 'first' ? value : value.slice(0, 1) })
     const pages = await Array.fromAsync(stagedPages(engine.staging), (rows) => rows.map(({ id }) => id))
     assert.deepEqual(pages, [['first'], ['second']])
   })

@@ -6,9 +6,7 @@ import { inspect } from 'node:util'
 import pg from 'pg'
 import { defineWork, join, type System } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
-import { collect, graceMs } from '../../src/services/contents/collect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
-import { sweepLater } from '../contents/fixtures/later.ts'
 import { textOf, valueOf } from './fixtures/planted-text.ts'
 import { serveSafes, shop } from './fixtures/planting-code.ts'
 import type { Access, Bed, Feature, Planting, Seed } from './planting.ts'
@@ -144,13 +142,11 @@ export class PlantedSite implements AsyncDisposable {
     return this.#succeed(words, {})
   }
 
-  /** @param collects - whether the upkeep of the next ten minutes happens after the backup, and before the rest is read. */
-  async search({ collects = false } = {}): Promise<Findings> {
+  async search(): Promise<Findings> {
     const backup = `${this.sandbox.folder}/backup.db`
     await this.command('backup', backup)
     const stored = backupBytes(backup)
     rmSync(backup)
-    if (collects) await this.#collect()
     stored.push(...(await folderBytes(this.sandbox.home)), ...((await this.#layout.storedBytes?.(this)) ?? []))
     const found = new Map<string, StoredBytes[]>()
     for (const piece of stored) for (const text of textsIn(piece.bytes)) found.getOrInsert(text, []).push(piece)
@@ -227,14 +223,6 @@ export class PlantedSite implements AsyncDisposable {
         return calling
       },
     }
-  }
-
-  async #collect(): Promise<void> {
-    const { member, contents } = this.access.system.internals
-    const clock = { ...member.clock, wallMs: () => Date.now() + graceMs }
-    await collect({ engine: member.engine, clock, endError: undefined }, contents.local, () => Promise.resolve())
-    const shared = await contents.shared
-    if (shared !== undefined) await sweepLater(member, shared, graceMs)
   }
 }
 

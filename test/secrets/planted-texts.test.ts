@@ -18,6 +18,7 @@ const [erased, other] = customers
 const newKey = (): string => randomBytes(32).toString('base64')
 const isErased = ({ customer, planting }: Planted): boolean => customer === erased && planting.outlivesErasure !== true
 const isHidden = ({ planting }: Planted): boolean => planting.staysReadable !== true
+const isConverted = (planted: Planted): boolean => isHidden(planted) && planted.planting.escapesConversion !== true
 const isCurrent = ({ isHistory }: StoredBytes): boolean => isHistory !== true
 const either = (...options: readonly SkipOptions[]): SkipOptions => options.find(({ skip }) => skip) ?? { skip: false }
 
@@ -119,8 +120,9 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
     it("an erasure leaves none of the customer's texts", async () => {
       const [site] = current()
       await site.access.caller.runs.erase({ tag: erased })
-      const findings = await site.search({ collects: true })
-      assertNotFound(findings, site.all.filter(isErased), isCurrent)
+      const findings = await site.search()
+      // Only the history of etcd is beyond its reach.
+      assertNotFound(findings, site.all.filter(isErased), (stored) => stored.store !== 'etcd' || isCurrent(stored))
       assertFound(
         findings,
         site.all.filter((each) => !isErased(each) && each.planting.read !== undefined),
@@ -178,7 +180,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
     it('no text is left after "cardumen encrypt", and a process without the key is refused', async () => {
       const [site, layout] = current()
       await site.encrypt(oldKey)
-      assertNotFound(await site.search({ collects: true }), site.all.filter(isHidden), isCurrent)
+      assertNotFound(await site.search(), site.all.filter(isConverted), isCurrent)
       await assertRefused(site, layout, undefined)
     })
 
@@ -198,7 +200,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
         site,
         site.all.filter(({ customer }) => customer === other),
       )
-      assertNotFound(await site.search({ collects: true }), site.all.filter(isHidden), isCurrent)
+      assertNotFound(await site.search(), site.all.filter(isConverted), isCurrent)
     })
   })
 }

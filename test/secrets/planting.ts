@@ -48,4 +48,6 @@ export interface Planting {
   readonly outlivesErasure?: true
   /** Encryption leaves it in clear by design. */
   readonly staysReadable?: true
+  /** By design, `cardumen encrypt` leaves in clear what was stored here before. */
+  readonly escapesConversion?: true
 }

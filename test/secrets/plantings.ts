@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { defineTopic, emit, reportProgress, step } from '../../src/cardumen.ts'
 import { findDetached, submittedOf } from '../../src/services/detached/inspect.ts'
 import { until } from '../support/until.ts'
-import { fillerBytes, textOf, valueOf } from './fixtures/planted-text.ts'
+import { fillerBytes, valueOf } from './fixtures/planted-text.ts'
 import { namedShop, pause, Safe, shop } from './fixtures/planting-code.ts'
 import {
   anySize,
@@ -88,6 +88,13 @@ async function firstMessageOf(bed: Bed): Promise<unknown> {
 
 async function programOf({ system, key }: Bed) {
   return (await findDetached(system, key)) ?? assert.fail('There is no such program.')
+}
+
+function printing(width: number): Planting {
+  return detached(
+    ({ value }) => ['--', 'printf', `%${width + 1}s%s`, ...halvesOf(value)],
+    (bed) => bed.command('logs', bed.key, '--raw'),
+  )
 }
 
 const table = {
@@ -484,18 +491,8 @@ const table = {
     ({ value }) => [`--env=PLANTED=${value}`, '--', 'false'],
     async (bed) => await submittedOf(bed.system.internals.member.engine, (await programOf(bed)).program),
   ),
-  'output of a detached program': {
-    ...anySize,
-    ...detached(
-      ({ key, value }) => [
-        '--',
-        'printf',
-        `%${value.length > fillerBytes ? fillerBytes : 1}s%s`,
-        ...halvesOf(textOf(key)),
-      ],
-      (bed) => bed.command('logs', bed.key, '--raw'),
-    ),
-  },
+  'output of a detached program': printing(0),
+  'long output of a detached program': { ...printing(fillerBytes), escapesConversion: true },
   'variable of a kept service': {
     ...unowned,
     needs: 'daemon',

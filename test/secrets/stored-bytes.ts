@@ -21,10 +21,7 @@ export interface StoredBytes {
   /** Its table, key or file. */
   readonly part: string
   readonly bytes: Buffer
-  /**
-   * It may still have what was deleted or rewritten, as "Personal data" says: a log of changes, the unused parts of pages,
-   * or the history of etcd.
-   */
+  /** It may still have what was rewritten: a log of changes, the unused parts of pages, or the history of etcd. */
   readonly isHistory?: boolean
 }
 
