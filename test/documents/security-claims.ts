@@ -496,6 +496,15 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/members/telemetry/spans.test.ts': ['carry the code of an error, and whether the call ran'],
     'test/cli/work-runs.test.ts': ['shows neither a secret nor a control character of an error'],
   },
+  'Errors and printed lines of runs': {
+    'test/secrets/hiding.test.ts': ['a worker stores, prints and traces no secret of an error or a line'],
+    'src/base/redaction.test.ts': ['reaches its message, stack, fields and causes, and keeps the rest'],
+  },
+  "A work's hook can remove more": {
+    'test/secrets/hiding.test.ts': [
+      "the hook changes a job's error, whatever was thrown, and its failure loses neither the failure nor its advice",
+    ],
+  },
   'An environment variable that cannot be read is not repeated in the error': {
     'src/services/naming/environment.test.ts': [
       'that are damaged are refused with an error that repeats nothing of them',
