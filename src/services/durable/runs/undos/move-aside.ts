@@ -6,7 +6,6 @@
  * It depends only on the original, so several members may copy at once, and one continues where another has crashed.
  */
 import { equalBytes } from '../../../../base/bytes.ts'
-import { recoverWith } from '../../../../base/cardumen-error.ts'
 import { chunksBySize, chunksOf } from '../../../../base/chunks.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import type { Engine } from '../../../../platform/engine.ts'
