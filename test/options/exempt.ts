@@ -10,6 +10,7 @@ const notPassedByPrograms: readonly RegExp[] = [
   /^(ObjectHooks|Parameter|Algorithm|Claim|Problem|Model|Machine|ExplorationModel|OperationShape|ServeWorkOptions)\./,
   /^(FileSource|MemberProgram|VirtualProgram|TraceHook|Foresight|Outlook|ThreadErrorHandler|Serve|ClientOperation)\b/,
   /^(Holdable|Lockable|Middleware|Registers|(Transaction)?UndoOption)\./,
+  /^ErasureOptions\.onProgress |^Runs\.erase 1\.databases\./,
   // These types are tried through the functions that take them.
   /^type (?!(ServiceCall|ObjectCall|Serve|ObjectServe|Schedule|Map|TestRun|Crash)Options)|^type MapOptions 0\.(offset|capa)/,
 ]
