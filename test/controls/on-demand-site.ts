@@ -77,6 +77,10 @@ export class OnDemandSite extends SimulatedSite {
     if (cron === undefined) return false
     await this.until(() => cron.state !== 'starting', 'the call has begun')
     cron.isStopped = true
-    return cron.state === 'calling'
+    if (cron.state !== 'calling') return false
+    if (this.#world.isUp(workerOf(release))) return true
+    // The call has closed its system, and is about to answer.
+    this.#world.crash(workerOf(release))
+    return false
   }
 }
