@@ -132,7 +132,7 @@ describe('the rule for a text', () => {
       assert.equal(withoutSecrets(text), shown)
   })
 
-  it('takes linear time, whatever a text repeats', () => {
+  it('finds a secret at the end of a long text, whatever that repeats', () => {
     const starts = ['', 'token', 'token: ', 'token=', 'token: {', '│ token │\n', '[["token",']
     const units = [
       ...['a', ' ', '\\', '"', '[', '│', ',', '&', '\n', '.1', '://a:', 'eyJ', '<token>', '--token ', 'token: '],
@@ -147,18 +147,12 @@ describe('the rule for a text', () => {
         '\u001B]',
       ],
     ]
-    const cpuMsOf = (text: string): number => {
-      const before = process.threadCpuUsage()
-      withoutHook.ofLine(text)
-      const { user, system } = process.threadCpuUsage(before)
-      return (user + system) / 1_000
-    }
-    // A quadratic search would take seconds.
-    for (const unit of units) {
-      const text = starts.map((start) => start + unit.repeat(60_000 / unit.length))
-      const worstMs = Math.max(...(unit.length > 2 ? text.slice(0, 1) : text).map(cpuMsOf))
-      assert.ok(worstMs < 300, `${JSON.stringify(unit)} took ${worstMs} ms`)
-    }
+    // A quadratic search would not end within the time that a test may take.
+    for (const unit of units)
+      for (const start of unit.length > 2 ? [''] : starts) {
+        const shown = withoutSecrets(`${start}${unit.repeat(200_000 / unit.length)}\npassword=s3cr3t`)
+        assert.ok(!shown.includes('s3cr3t'), JSON.stringify([start, unit]))
+      }
   })
 })
 

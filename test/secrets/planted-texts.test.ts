@@ -20,6 +20,8 @@ const isErased = ({ customer, planting }: Planted): boolean => customer === eras
 const isHidden = ({ planting }: Planted): boolean => planting.staysReadable !== true
 const isConverted = (planted: Planted): boolean => isHidden(planted) && planted.planting.escapesConversion !== true
 const isCurrent = ({ isHistory }: StoredBytes): boolean => isHistory !== true
+/** Only its operator can clear the history of etcd. */
+const isInReach = (stored: StoredBytes): boolean => stored.store !== 'etcd' || isCurrent(stored)
 const either = (...options: readonly SkipOptions[]): SkipOptions => options.find(({ skip }) => skip) ?? { skip: false }
 
 function assertFound(findings: Findings, chosen: readonly Planted[]): void {
@@ -121,8 +123,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
       const [site] = current()
       await site.access.caller.runs.erase({ tag: erased })
       const findings = await site.search()
-      // Only the history of etcd is beyond its reach.
-      assertNotFound(findings, site.all.filter(isErased), (stored) => stored.store !== 'etcd' || isCurrent(stored))
+      assertNotFound(findings, site.all.filter(isErased), isInReach)
       assertFound(
         findings,
         site.all.filter((each) => !isErased(each) && each.planting.read !== undefined),
@@ -180,7 +181,7 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
     it('no text is left after "cardumen encrypt", and a process without the key is refused', async () => {
       const [site, layout] = current()
       await site.encrypt(oldKey)
-      assertNotFound(await site.search(), site.all.filter(isConverted), isCurrent)
+      assertNotFound(await site.search(), site.all.filter(isConverted), isInReach)
       await assertRefused(site, layout, undefined)
     })
 
@@ -200,7 +201,13 @@ function keepsSecrets({ stores, further = { skip: false }, layOut }: Site): void
         site,
         site.all.filter(({ customer }) => customer === other),
       )
-      assertNotFound(await site.search(), site.all.filter(isConverted), isCurrent)
+      assertNotFound(await site.search(), site.all.filter(isConverted), isInReach)
+    })
+
+    it('an erasure finds the converted values', async () => {
+      const [site, layout] = current()
+      await site.access.caller.runs.erase({ tag: erased })
+      await assertErased(site, layout)
     })
   })
 }

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { z } from 'zod'
 import { defineTopic, emit, reportProgress, step } from '../../src/cardumen.ts'
+import type { StoredKind } from '../../src/platform/encryption.ts'
 import { findDetached, submittedOf } from '../../src/services/detached/inspect.ts'
 import { until } from '../support/until.ts'
 import { fillerBytes, valueOf } from './fixtures/planted-text.ts'
@@ -532,4 +533,19 @@ const table = {
 } satisfies Record<string, Planting>
 
 export type Place = keyof typeof table
+
+/** A new kind of stored value does not compile until it has a row above. */
+void ({
+  runs: 'argument',
+  replacedRuns: 'result of a replaced run',
+  notesOnRuns: 'error of an undo',
+  stagedCalls: 'argument of a refused staged start',
+  receipts: 'receipt',
+  objects: 'state of an object',
+  topics: 'message of a topic',
+  schedules: 'argument of a schedule',
+  tuples: 'tuple',
+  programs: 'variable of a detached program',
+  keptServices: 'variable of a kept service',
+} satisfies Record<StoredKind, Place>)
 export const plantings: Readonly<Record<Place, Planting>> = table

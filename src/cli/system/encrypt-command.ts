@@ -95,6 +95,12 @@ async function encrypt(options: Options, key: string): Promise<void> {
       `The large values of ${someOf(encrypted.unreachable)} are still in clear, because this host cannot read them.`,
       { hint: 'Repeat the command on the hosts that have them, while the system is stopped.' },
     )
+  if (encrypted.receiptFailure !== undefined)
+    throw new CardumenError(
+      'database-failed',
+      `The receipts of step.transaction are still in clear: ${encrypted.receiptFailure}`,
+      { hint: "Let the engine's role read and update cardumen_steps.receipts, and repeat the command." },
+    )
   note('Earlier backups and dumps are still in clear. Take a new backup, and remove them.')
 }
 
@@ -128,7 +134,7 @@ function progressNotes(): (counts: EncryptedCounts) => void {
   }
 }
 
-function countsText({ runs, parts, rows, largeValues }: EncryptedCounts): string {
+function countsText({ runs, parts, rows, largeValues, receipts }: EncryptedCounts): string {
   const ofRuns = `${counted(runs, 'run')} with ${counted(parts, 'part')}`
-  return `${ofRuns}, ${counted(rows, 'other row')} and ${counted(largeValues, 'large value')}`
+  return `${ofRuns}, ${counted(rows + receipts, 'other row')} and ${counted(largeValues, 'large value')}`
 }

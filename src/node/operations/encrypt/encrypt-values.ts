@@ -8,29 +8,33 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
+import { messageOf } from '../../../base/thrown.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import { encryptedPrefixes, isEncrypted, keyRingKey } from '../../../platform/encryption.ts'
 import type { Engine, Entry, Transaction } from '../../../platform/engine.ts'
 import type { PartName, RunEntry, RunPart } from '../../../platform/run-store.ts'
 import { wholePutOf } from '../../../services/durable/runs/conversion/client.ts'
 import type { Wiring } from '../../../services/wiring.ts'
+import { carriedStaging } from '../../../store/carried-staging.ts'
 import { Scanner } from '../../../store/scanner.ts'
+import { stagedPages } from '../../../store/staged-rows.ts'
 import { copiesWithNewDataKey, type RingRow, ringRowOf, userKeyOf, writeRing } from '../../encryption/key-ring.ts'
 import { auditWrite } from '../audit-write.ts'
 import { checkStopped } from '../rekey/rekey.ts'
 import { LargeValues } from './large-values.ts'
-import { carriedStaging } from '../../../store/carried-staging.ts'
-import { stagedPages } from '../../../store/staged-rows.ts'
+import { encryptReceipts } from './receipts.ts'
 
 /** Writes that wait together share a commit. */
 const writesAtOnce = 128
 
 /** How many of each have been encrypted. */
-export type EncryptedCounts = Record<'runs' | 'parts' | 'rows' | 'largeValues', number>
+export type EncryptedCounts = Record<'runs' | 'parts' | 'rows' | 'largeValues' | 'receipts', number>
 
 export interface EncryptedValues extends EncryptedCounts {
   /** The rows whose large values are still clear, because only other hosts have them. */
   readonly unreachable: readonly string[]
+  /** Why the receipts in the engine's database are still clear. */
+  readonly receiptFailure?: string | undefined
 }
 
 interface EncryptingOptions {
@@ -72,18 +76,25 @@ export async function encryptValues(
   await rewriting.rewriteAll()
   await large.dropClear()
   await wiring.contents.upkeep()
+  // The table may belong to another role, which must not keep the system closed.
+  const receiptFailure = await encryptReceipts(engine, (count) => rewriting.count('receipts', count)).then(
+    () => undefined,
+    messageOf,
+  )
+  await engine.forgetHistory?.((await engine.transact({ then: [] })).revision)
   const { unreachable } = large
-  const row: RingRow = { ...ringRowOf(ring), stage: unreachable.length > 0 ? 'incomplete' : undefined }
+  const isComplete = unreachable.length === 0 && receiptFailure === undefined
+  const row: RingRow = { ...ringRowOf(ring), stage: isComplete ? undefined : 'incomplete' }
   const audit = auditWrite(engine, 'encrypt', ring.revision, {
     what: 'created',
     name: `encryption key ${engine.encryption?.keyName}`,
   })
   if (!(await writeRing(engine, ring, row, [audit]))) throw overtaken()
-  return { ring: row, ...rewriting.counts, unreachable }
+  return { ring: row, ...rewriting.counts, unreachable, receiptFailure }
 }
 
 class Rewriting {
-  readonly counts: EncryptedCounts = { runs: 0, parts: 0, rows: 0, largeValues: 0 }
+  readonly counts: EncryptedCounts = { runs: 0, parts: 0, rows: 0, largeValues: 0, receipts: 0 }
   readonly #engine: Engine
   /** It reads the values as they are stored. */
   readonly #scanner: Scanner
@@ -108,8 +119,8 @@ class Rewriting {
     } while (this.#hasMissed)
   }
 
-  count(kind: keyof EncryptedCounts): void {
-    this.counts[kind]++
+  count(kind: keyof EncryptedCounts, added = 1): void {
+    this.counts[kind] += added
     this.#onProgress(this.counts)
   }
 

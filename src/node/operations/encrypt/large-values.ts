@@ -17,6 +17,7 @@ import { holderExists } from '../../../services/contents/client.ts'
 import {
   type ContentReference,
   decodeReference,
+  encodeReference,
   isReference,
   isRetained,
   referenceKey,
@@ -76,8 +77,12 @@ export class LargeValues {
     if (start !== undefined && isEncrypted(start)) return
     if (row.isStored && (await holderExists(member.engine, row.holder))) {
       if (start === undefined) return void this.unreachable.push(row.holder)
-      const stored = await contents.store(await contents.load(row, this.#signal), row.holder, this.#signal)
-      this.#replacements.set(row.digest, stored as ContentReference)
+      const clear = await contents.load(row, this.#signal)
+      const stored = (await contents.store(clear, row.holder, this.#signal)) as ContentReference
+      // An erasure finds the value by its labels when the run has gone.
+      if (row.labels !== undefined)
+        await member.engine.put(referenceKey(stored.digest, row.holder), encodeReference({ ...row, ...stored }))
+      this.#replacements.set(row.digest, stored)
       onStored()
     }
     this.#clearReferences.push(row)
