@@ -93,7 +93,8 @@ export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undef
     bit(128, run.code === 'unknown') |
     bit(256, run.wasCutOff) |
     bit(512, run.mayPark) |
-    bit(1024, run.hasPlainCleanups)
+    bit(1024, run.hasPlainCleanups) |
+    bit(2048, run.withholdsLines)
   const args: unknown[] = [
     run.key,
     run.input,
@@ -136,6 +137,7 @@ export function historyOf(args: readonly unknown[]): RunHistory {
     wasCutOff: (flags & 256) > 0,
     mayPark: (flags & 512) > 0,
     hasPlainCleanups: (flags & 1024) > 0,
+    withholdsLines: (flags & 2048) > 0,
     valueBytesMax: args[3],
     startedAtMs: args[4],
     attempts: args[5],

@@ -354,6 +354,8 @@ export interface RunHistory {
   readonly isFailureFinal?: boolean | undefined
   /** Set for an older run: its plain steps still begin after a cancellation, unless its function declares its cleanups. */
   readonly hasPlainCleanups?: boolean | undefined
+  /** What the run prints goes only to its own log, and not to that of the process. */
+  readonly withholdsLines?: boolean | undefined
   /** The first argument is the error of a failed run, whose cause must be revived. Only for a work. */
   readonly isHandler?: boolean | undefined
   /** The encoded value for the middleware. Only for a work. */

@@ -52,13 +52,16 @@ export interface EarlierEvents {
   readonly open: readonly string[] | 'all'
 }
 
+/** What a daemon's log file has instead of a line or an error that must stay with its run. */
+export const withheldText = '[stored only with the run]'
+
 /** Takes the output of a run's code. `attempt` is the context of the body that it comes from, if it comes from one. */
 export interface RunOutput {
   /** Whether an earlier execution has already run the current code between steps. */
   readonly isReplaying: boolean
   /** @throws CardumenError `cannot-travel`, `too-large`. */
   emit(value: unknown, attempt: object | undefined): void
-  /** Logs what the run's code has printed. Returns the line without its secrets, also in a replay. */
+  /** Logs what the run's code has printed. Returns what the process may print of it, also in a replay. */
   print(level: LogLevel, text: string, attempt: object | undefined): string
   /** Logs a line of an executable. No name hides a value in it, since it may be the program's result. */
   addLine(level: LogLevel, text: string, attempt: object | undefined, count?: LineCount): void

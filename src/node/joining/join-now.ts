@@ -89,6 +89,7 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
       processes: processesOf(settings, engine, host?.name),
       warn: log.warn,
       logFailure: switches.logsProblems ? log.error : undefined,
+      hasLogFile: switches.hasLogFile,
       joinsAnyRelease: switches.joinsAnyRelease,
       takesWork: switches.takesWork,
       breaksDeadlocks: options.breakDeadlocks,

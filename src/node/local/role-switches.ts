@@ -5,6 +5,8 @@ import { supervisorCommand } from '../../platform/processes.ts'
 export interface RoleSwitches {
   /** False where the process prints its own errors. */
   readonly logsProblems: boolean
+  /** Whether its output goes to a file in the state folder. */
+  readonly hasLogFile?: true
   /** Whether it may execute the runs that it starts. */
   readonly takesWork: boolean
   /** Whether the process that started it has already chosen the system, and printed the warnings about settings. */
@@ -52,7 +54,7 @@ const looking: RoleSwitches = { ...command, raisesFormat: false, keyUse: 'looks'
 const byRole: Readonly<Record<MemberRole, RoleSwitches>> = {
   program,
   command,
-  daemon: { ...program, isSupervised: true, hasLeaseOfHost: true, servesAtOnce: true, followsRoot: true },
+  daemon: { ...program, hasLogFile: true, isSupervised: true, hasLeaseOfHost: true, servesAtOnce: true, followsRoot: true },
   mount: command,
 }
 /** The commands that differ from the others. */

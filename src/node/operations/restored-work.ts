@@ -4,7 +4,7 @@
  * A backup notes which members were alive. After a restore they are gone, and this tells their runs from those that had crashed.
  * A restore keeps the pause of all work, and writes it together with the backup's rows, so no member sees the system without it.
  * A backup lacks the variables of detached programs, so a restore takes those that the replaced state still has, unless
- * the two are encrypted differently.
+ * only one of the two is encrypted.
  */
 import type { DatabaseSync } from 'node:sqlite'
 import { isCardumenError } from '../../base/cardumen-error.ts'
@@ -12,15 +12,12 @@ import { messageOf } from '../../base/thrown.ts'
 import type { NoteOptions, Snapshot } from '../../engines/engine-snapshot.ts'
 import { openDurably } from '../../engines/sqlite/sqlite-schema.ts'
 import { countersOf, rowReaderOf } from '../../engines/sqlite/state-snapshot.ts'
+import { isEncrypted, keyRingKey } from '../../platform/encryption.ts'
 import { variablesPrefix } from '../../services/detached/inspect.ts'
 import { backupMembersKey, backupMembersValue } from '../../services/members/backup-members.ts'
 import { workPauseKey } from '../../services/members/work-pause.ts'
 import type { Row } from '../../store/row-formats.ts'
 import { memberRows } from '../hosts/host-rows.ts'
-import { equalBytes } from '../../base/bytes.ts'
-import { keyRingKey } from '../../platform/encryption.ts'
-
-const none = new Uint8Array(0)
 
 /** The keys that a restore into PostgreSQL or etcd does not delete, so that it still finds them if it is killed and repeated. */
 export const keptByRestore: readonly string[] = [workPauseKey]
@@ -63,11 +60,11 @@ export async function planRestore(
 ): Promise<RestorePlan> {
   const rows: Row[] = []
   try {
-    const [ring, replacedRing] = [await backup.get(keyRingKey), await readReplaced?.(keyRingKey)]
-    const hasSameKeys = equalBytes(ring?.value ?? none, replacedRing?.value ?? none)
+    // A row is older than the backup and is never changed, so the backup has its data key, also after a rotation.
+    const hasRing = (await backup.get(keyRingKey)) !== undefined
     for await (const { key } of backup.rows(variablesPrefix)) {
       const row = await readReplaced?.(key)
-      if (row !== undefined && hasSameKeys) rows.push(row)
+      if (row !== undefined && isEncrypted(row.value) === hasRing) rows.push(row)
     }
     const pause = await readReplaced?.(workPauseKey)
     if (pause !== undefined) return { rows: [...rows, pause], workPausedIn: 'replaced' }

@@ -7,7 +7,8 @@
  * A row is written before the run, and never changed. The run erases it at its success. `eraseUnneeded` finds the rest.
  */
 import { entriesOf } from '../../kernel/engine-rows.ts'
-import type { Engine } from '../../platform/engine.ts'
+import { isEncrypted } from '../../platform/encryption.ts'
+import type { Engine, Entry } from '../../platform/engine.ts'
 import { decodeRow, encodeRow } from '../../store/row-formats.ts'
 import type { System } from '../system.ts'
 import { drawId, type Program } from './interface.ts'
@@ -63,7 +64,12 @@ export async function storeSubmitted(
 export async function submittedOf(engine: Engine, { variables }: Program): Promise<Submitted | undefined> {
   if (variables === undefined) return { variables: {}, scripts: {} }
   const entry = await engine.get(variablesPrefix + variables.id)
-  return entry === undefined || entry.value.length === 0 ? undefined : (decodeRow(entry) as Row)
+  return entry && rowOf(entry)
+}
+
+/** A restore may leave a row empty, or encrypted with the key of another conversion. */
+function rowOf(entry: Entry): Row | undefined {
+  return entry.value.length === 0 || isEncrypted(entry.value) ? undefined : (decodeRow(entry) as Row)
 }
 
 /** The program as it is started. @throws ErasedVariablesError */
@@ -100,7 +106,7 @@ export async function eraseUnneeded(
   ownerOf: (run: string) => Promise<Owner | undefined>,
 ): Promise<void> {
   for await (const entry of entriesOf(engine, variablesPrefix)) {
-    const row = entry.value.length === 0 ? undefined : (decodeRow(entry) as Row)
+    const row = rowOf(entry)
     if (row !== undefined && nowMs - row.storedAtMs < submissionMsMax) continue
     const owner = row && (await ownerOf(row.run))
     const isOwned = owner !== undefined && variablesPrefix + owner.program.variables?.id === entry.key

@@ -70,6 +70,7 @@ class FirstCall implements ThreadExecution {
     return (this.#output ??= new OutputWriter({
       clock: this.#thread.clock,
       secrecy: this.#thread,
+      withholdsLines: this.#history.withholdsLines,
       generation: this.#history.generation,
       position: () => 'start',
       hasRunningSteps: () => false,

@@ -26,6 +26,7 @@ import {
   type RunOutput,
   startTagOf,
   stepTagOf,
+  withheldText,
 } from '../../../platform/run-output.ts'
 import type { Secrecy } from './work-secrecy.ts'
 
@@ -50,6 +51,7 @@ export interface Origin {
 export interface OutputContext {
   readonly clock: Clock
   readonly secrecy: Secrecy
+  readonly withholdsLines?: boolean | undefined
   readonly generation: number | undefined
   /** Undefined in a replay. */
   position(): Position | undefined
@@ -109,7 +111,7 @@ export class OutputWriter implements RunOutput {
     const { redaction = withoutHook, logs = true } = this.#context.secrecy
     const shown = redaction.ofLine(text)
     if (logs) this.addLine(level, shown, attempt)
-    return shown
+    return this.#context.withholdsLines === true ? withheldText : shown
   }
 
   addLine(level: LogLevel, whole: string, attempt: object | undefined, count: LineCount = {}): void {

@@ -295,6 +295,7 @@ export class Replayer {
     return {
       clock: this.#thread.clock,
       secrecy: this.#thread,
+      withholdsLines: this.#history.withholdsLines,
       generation: this.#history.generation,
       position: () => this.#position,
       originOf: (attempt) => this.#live.originOf(attempt),

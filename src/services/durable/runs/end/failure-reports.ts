@@ -11,6 +11,7 @@ import { isError, messageOf } from '../../../../base/thrown.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel, Clock } from '../../../../platform/clock.ts'
 import type { Engine } from '../../../../platform/engine.ts'
+import { withheldText } from '../../../../platform/run-output.ts'
 import { workNameOf } from '../../../../platform/work-targets.ts'
 import { encodeRow } from '../../../../store/row-formats.ts'
 import type { Values } from '../../../contents/client.ts'
@@ -19,6 +20,7 @@ import { type WorkRun, workRunOf } from '../../replay/step.ts'
 import type { OwedUndo } from '../../run-types.ts'
 import type { Code, LocalWork } from '../code/code.ts'
 import type { KnownWorkers } from '../code/live-workers.ts'
+import { allTagsOf } from '../state/inherited-tags.ts'
 import { updateOf } from '../state/run-transactions.ts'
 import { errorOfFailure, failureTextOf, withRootCause } from '../state/run-failure-text.ts'
 import { type EndedState, queueOf, readableRunsAt, type RunRow, stoppedRun } from '../state/rows.ts'
@@ -40,6 +42,7 @@ interface Parts extends BackgroundOwner {
   readonly contents: Values
   readonly workers: KnownWorkers
   readonly log: LogFailure | undefined
+  readonly hasLogFile?: boolean | undefined
   workOf(module: string, queue: string | undefined): LocalWork | undefined
 }
 
@@ -68,6 +71,12 @@ export class FailureReports {
     if (isFailure(row) && before?.endedAs === undefined && !isRepeated) this.#track(this.#report(key, row, work))
     const undos = newlyOwed(row, before)
     if (undos.length > 0) this.#track(this.#reportOwed(key, row, undos, work))
+  }
+
+  /** Whether the run's errors and lines stay out of this member's log file, which neither encryption nor an erasure reaches. */
+  withholdsTexts(row: RunRow): boolean {
+    const { hasLogFile, engine } = this.#parts
+    return hasLogFile === true && (engine.encryption !== undefined || allTagsOf(row).length > 0)
   }
 
   /** Reports only the undos that the row lists. */
@@ -130,8 +139,9 @@ export class FailureReports {
     const state = row.state.kind === 'stopped' ? 'stopped' : 'failed'
     const { error, cause } = await this.#errorOf(row)
     const subject = `of ${oneLine(functionName)} in ${module} ${state}`
-    const text = `The run ${JSON.stringify(key)} ${subject}: ${withRootCause(cause, error)}`
-    this.#print(`runs ${subject}`, text, { module, functionName, state }, key, error.cause)
+    const [detail, thrown] = this.withholdsTexts(row) ? [withheldText] : [withRootCause(cause, error), error.cause]
+    const text = `The run ${JSON.stringify(key)} ${subject}: ${detail}`
+    this.#print(`runs ${subject}`, text, { module, functionName, state }, key, thrown)
     await work?.onFailed?.(error, { ...(await this.#workRunOf(key, row)), state })
   }
 
@@ -152,7 +162,8 @@ export class FailureReports {
     const { module } = row
     const { functionName } = row.continuation ?? row
     const subject = `of ${oneLine(functionName)} in ${module}`
-    const text = `The run ${JSON.stringify(key)} ${subject} ${owingText(undos)} (see "cardumen work undos")`
+    const shown = this.withholdsTexts(row) ? undos.map((undo) => ({ ...undo, message: withheldText })) : undos
+    const text = `The run ${JSON.stringify(key)} ${subject} ${owingText(shown)} (see "cardumen work undos")`
     this.#print(`runs ${subject} owe undos`, text, { module, functionName, state: row.state.kind }, key, undefined)
     const copies = undos.map((undo) => ({ ...undo }))
     await work?.onUndoOwed?.(copies, await this.#workRunOf(key, row))
