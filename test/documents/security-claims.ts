@@ -30,6 +30,17 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
   'The key is not in the variables': {
     'test/secrets/encryption.test.ts': ['reaches the programs of a member, but not in their variables'],
   },
+  // Erasure
+  'After an erasure by tag': {
+    'test/secrets/planted-texts.test.ts': ["an erasure leaves none of the customer's texts"],
+    'src/services/durable/runs/erase/erasure.test.ts': [
+      'lets the runs clean up, leaves nothing of them, and changes nothing of another customer',
+    ],
+  },
+  'An erasure that has left something': {
+    'src/services/durable/runs/erase/erasure.test.ts': ['names a run that cannot clean up, and ends it with force'],
+  },
+
   // Capabilities
   'No one can change a capability': {
     'src/kernel/capabilities/authority.test.ts': [

@@ -290,7 +290,7 @@ describe('on PostgreSQL', needsPostgres, () => {
   after(() => server.close())
 
   it('a job takes as many requests with a key as without', async () => {
-    await using proxy = await PostgresProxy.start(server.port)
+    using proxy = await PostgresProxy.start(server.port)
     await using sandbox = new Sandbox()
     const requestsWith = async (encryptionKey: string | undefined): Promise<number> => {
       const address = `${server.newSystem(proxy.port)}&sslmode=disable`

@@ -45,7 +45,8 @@ it('equal values give equal bytes only with their digest, and only under one key
 
 it('the stored format stays as it is', () => {
   const value = toUtf8('stored')
-  const stored = 'c1454e0100ca35af4da473432df92510b207d0123e00000006bcf87d8896f32cca407b5d44fced7658642b6e970ee1f1530694fbb4fcc9f2b90ede'
+  const stored =
+    'c1454e0100ca35af4da473432df92510b207d0123e00000006bcf87d8896f32cca407b5d44fced7658642b6e970ee1f1530694fbb4fcc9f2b90ede'
   assert.equal(new SecretKey(secret).encrypt(value, { digest: digestOf(value) }).toHex(), stored)
   assert.deepEqual(read(new SecretKey(secret), Uint8Array.fromHex(stored)), value)
 })

@@ -54,7 +54,14 @@ const looking: RoleSwitches = { ...command, raisesFormat: false, keyUse: 'looks'
 const byRole: Readonly<Record<MemberRole, RoleSwitches>> = {
   program,
   command,
-  daemon: { ...program, hasLogFile: true, isSupervised: true, hasLeaseOfHost: true, servesAtOnce: true, followsRoot: true },
+  daemon: {
+    ...program,
+    hasLogFile: true,
+    isSupervised: true,
+    hasLeaseOfHost: true,
+    servesAtOnce: true,
+    followsRoot: true,
+  },
   mount: command,
 }
 /** The commands that differ from the others. */

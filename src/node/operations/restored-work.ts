@@ -3,12 +3,12 @@
  *
  * A backup notes which members were alive. After a restore they are gone, and this tells their runs from those that had crashed.
  * A restore keeps the pause of all work, and writes it together with the backup's rows, so no member sees the system without it.
- * A backup lacks the variables of detached programs, so a restore takes those that the replaced state still has, unless
- * only one of the two is encrypted.
+ * A backup lacks the variables of detached programs, so a restore takes those that the replaced state still has. It needs
+ * the key only to take encrypted ones into a system in clear, and takes no clear ones into an encrypted system.
  */
 import type { DatabaseSync } from 'node:sqlite'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { messageOf } from '../../base/thrown.ts'
+import { attempt, messageOf } from '../../base/thrown.ts'
 import type { NoteOptions, Snapshot } from '../../engines/engine-snapshot.ts'
 import { openDurably } from '../../engines/sqlite/sqlite-schema.ts'
 import { countersOf, rowReaderOf } from '../../engines/sqlite/state-snapshot.ts'
@@ -18,6 +18,7 @@ import { backupMembersKey, backupMembersValue } from '../../services/members/bac
 import { workPauseKey } from '../../services/members/work-pause.ts'
 import type { Row } from '../../store/row-formats.ts'
 import { memberRows } from '../hosts/host-rows.ts'
+import { encryptionKeyOf } from '../local/encryption-key.ts'
 
 /** The keys that a restore into PostgreSQL or etcd does not delete, so that it still finds them if it is killed and repeated. */
 export const keptByRestore: readonly string[] = [workPauseKey]
@@ -64,7 +65,8 @@ export async function planRestore(
     const hasRing = (await backup.get(keyRingKey)) !== undefined
     for await (const { key } of backup.rows(variablesPrefix)) {
       const row = await readReplaced?.(key)
-      if (row !== undefined && isEncrypted(row.value) === hasRing) rows.push(row)
+      const value = row && (hasRing ? row.value : await decryptedIn(readReplaced as Snapshot['get'], row.value))
+      if (value !== undefined && isEncrypted(value) === hasRing) rows.push({ key, value })
     }
     const pause = await readReplaced?.(workPauseKey)
     if (pause !== undefined) return { rows: [...rows, pause], workPausedIn: 'replaced' }
@@ -73,6 +75,17 @@ export async function planRestore(
     onNote?.(`The previous state does not tell whether work was paused: ${messageOf(error)}`)
   }
   return { rows, workPausedIn: (await backup.get(workPauseKey)) && 'backup' }
+}
+
+/** Returns the bytes as they are if this process lacks the key of that state. */
+async function decryptedIn(get: Snapshot['get'], bytes: Uint8Array): Promise<Uint8Array> {
+  const key = isEncrypted(bytes) ? encryptionKeyOf() : undefined
+  const row = key === undefined ? undefined : await get(keyRingKey)
+  if (key === undefined || row === undefined) return bytes
+  const { KeyRing, ringRowOf, userKeyOf } = await import('../encryption/key-ring.ts')
+  const entry = { ...row, lease: undefined }
+  const ring = attempt(() => new KeyRing({ get: async () => entry }, ringRowOf(entry), userKeyOf(key)))
+  return ring?.decryptNow(bytes) ?? bytes
 }
 
 export function withPlan(backup: Snapshot, { rows }: RestorePlan): Snapshot {

@@ -21,8 +21,8 @@ import { stagedPages } from '../../../store/staged-rows.ts'
 import { copiesWithNewDataKey, type RingRow, ringRowOf, userKeyOf, writeRing } from '../../encryption/key-ring.ts'
 import { auditWrite } from '../audit-write.ts'
 import { checkStopped } from '../rekey/rekey.ts'
+import { encryptReceipts } from './clear-receipts.ts'
 import { LargeValues } from './large-values.ts'
-import { encryptReceipts } from './receipts.ts'
 
 /** Writes that wait together share a commit. */
 const writesAtOnce = 128
