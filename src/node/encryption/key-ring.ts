@@ -13,7 +13,7 @@ import { inUseMark } from '../../kernel/ports/server-rows.ts'
 import { type Encryption, encryptionFeature, isEncrypted, keyRingKey, keyVariable } from '../../platform/encryption.ts'
 import type { Engine, Entry, Operation } from '../../platform/engine.ts'
 import { hasMention } from '../../platform/run-mentions.ts'
-import { decodeRow, encodeRow } from '../../store/row-formats.ts'
+import { decodeRow, encodeRow, type Row } from '../../store/row-formats.ts'
 import { type EncryptOptions, keyIdOf, SecretKey } from './cipher.ts'
 
 const dataKeyBytes = 32
@@ -42,7 +42,7 @@ export function keyNamesOf({ copies }: RingRow): string[] {
 }
 
 /** @throws CardumenError `state-damaged`, `state-newer`. */
-export function ringRowOf(entry: Entry): RingRow {
+export function ringRowOf(entry: Row): RingRow {
   const row = decodeRow(entry) as Partial<RingRow>
   if (Array.isArray(row.copies) && row.copies.every((copy) => copy instanceof Uint8Array)) return row as RingRow
   throw malformed(keyRingKey)

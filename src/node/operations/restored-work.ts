@@ -83,8 +83,7 @@ async function decryptedIn(get: Snapshot['get'], bytes: Uint8Array): Promise<Uin
   const row = key === undefined ? undefined : await get(keyRingKey)
   if (key === undefined || row === undefined) return bytes
   const { KeyRing, ringRowOf, userKeyOf } = await import('../encryption/key-ring.ts')
-  const entry = { ...row, lease: undefined }
-  const ring = attempt(() => new KeyRing({ get: async () => entry }, ringRowOf(entry), userKeyOf(key)))
+  const ring = attempt(() => new KeyRing({ get: () => Promise.resolve(undefined) }, ringRowOf(row), userKeyOf(key)))
   return ring?.decryptNow(bytes) ?? bytes
 }
 
