@@ -203,9 +203,9 @@ class RealSite implements Site, AsyncDisposable {
 
   restore(): Promise<void> {
     return this.#whileStopped(async () => {
-      // A backup needs the key of its time.
-      this.#key = this.#backedUpKey
       await this.command('restore', this.#backupFile)
+      // The restored system needs the key of its time.
+      this.#key = this.#backedUpKey
       // A backup from before a migration is a copy in the new schema.
       if (this.engine !== this.#backedUpEngine) await this.command('database', '--confirm')
     })

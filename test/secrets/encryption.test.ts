@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
+import pg from 'pg'
 import { z } from 'zod'
 import { Capability, defineService, defineTopic, defineWork, join, step, type System } from '../../src/cardumen.ts'
 import type { EncryptReport } from '../../src/cli/system/encrypt-command.ts'
@@ -17,6 +18,7 @@ import { closeForEncryption, encryptValues } from '../../src/node/operations/enc
 import { isEncrypted } from '../../src/platform/encryption.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { bytesPerRead } from '../../src/platform/staging.ts'
+import { labelOf } from '../../src/services/contents/interface.ts'
 import { Marking } from '../../src/services/files/upkeep/marking.ts'
 import { objectIn } from '../../src/services/naming/file-objects.ts'
 import { stagedPages } from '../../src/store/staged-rows.ts'
@@ -189,7 +191,10 @@ it('an interrupted conversion keeps the system closed, and is finished by the ne
     await using clear = await join({ home: sandbox.home })
     await clear.serve(jobs)
     for (const key of keys) {
-      const run = await clear.open(jobs).hold.with({ key }).start(large(key))
+      const run = await clear
+        .open(jobs)
+        .hold.with({ key, tags: ['ana'] })
+        .start(large(key))
       await until(async () => (await run.describe()).state === 'waiting', 'the run waits')
     }
   }
@@ -205,8 +210,10 @@ it('an interrupted conversion keeps the system closed, and is finished by the ne
   }
   await keysAfter(sandbox, { CARDUMEN_ENCRYPTION_KEY: options.encryptionKey })
   await using system = await join(options)
-  for await (const row of system.internals.contents.verify())
+  for await (const row of system.internals.contents.verify()) {
     assert.ok(isEncrypted(await system.internals.contents.readAll(row)), row.holder)
+    assert.deepEqual(row.labels, [labelOf('ana')])
+  }
   await system.serve(jobs)
   for (const key of keys) {
     await system.runs.get(key).send('go', true)
@@ -343,6 +350,35 @@ describe('on PostgreSQL', needsPostgres, () => {
     await using keyed = connect({ engine, encryptionKey })
     assert.deepEqual(await Array.fromAsync(keyed.runs.list(), ({ key }) => key), ['before'])
     assert.deepEqual((await keyed.runs.get('before').describe()).input, ['clear'])
+  })
+
+  it('a conversion that may not change the receipts says so, opens the system, and can be repeated', async () => {
+    await using sandbox = new Sandbox()
+    const [engine, encryptionKey] = [server.newSystem(), newKey()]
+    const env = { CARDUMEN_ENGINE: engine, CARDUMEN_ENCRYPTION_KEY: encryptionKey }
+    const pool = new pg.Pool({ connectionString: server.url })
+    await using _ = { [Symbol.asyncDispose]: () => pool.end() }
+    const lengths = [0, 1, 5_000_000, 5_000_000, 1]
+    const writer = defineWork('writer', {
+      write: (length: number) => step.transaction('write', pool, () => 'x'.repeat(length)).then(() => true),
+    })
+    {
+      await using clear = await join({ home: sandbox.home, engine })
+      await clear.serve(writer)
+      for (const length of lengths) await clear.open(writer).write(length)
+    }
+    await pool.query('revoke update on cardumen_steps.receipts from app')
+    const { code, stderr } = await encrypt(sandbox, env)
+    assert.equal(code, 1)
+    assert.match(stderr, /receipts of step.transaction are still in clear: .*permission denied/)
+    await (await join({ home: sandbox.home, engine, encryptionKey })).close()
+    await pool.query('grant select, update on cardumen_steps.receipts to app')
+    await keysAfter(sandbox, env)
+    const { rows } = await pool.query<{ result: Buffer }>('select result from cardumen_steps.receipts')
+    assert.deepEqual(
+      rows.map(({ result }) => isEncrypted(result)),
+      lengths.map(() => true),
+    )
   })
 
   it('a page of staged rows that is full as it is stored counts as full', async () => {

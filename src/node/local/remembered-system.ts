@@ -11,6 +11,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { unknownSettings } from '../../base/option-checks.ts'
 import { attempt } from '../../base/thrown.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
+import { readPrivateFile } from './private-file.ts'
 import {
   candidatesOf,
   defaultSystem,
@@ -47,7 +48,6 @@ export async function readRemembered(home: string, warn?: Warn): Promise<Remembe
   if (!existsSync(path)) return undefined
   const { objectOf, optional, text, truth } = await import('../../kernel/schemas.ts')
   const { checkedJson } = await import('./checked-json.ts')
-  const { readPrivateFile } = await import('./private-file.ts')
   const word = optional(text(Infinity))
   const fields = {
     engine: text(Infinity),
