@@ -75,6 +75,19 @@ describe('a recipe on SQLite', () => {
     assert.deepEqual(at.members(), ['m1,settings.env'])
   })
 
+  it('encrypts a system, and replaces its key', async () => {
+    await using at = operator()
+    {
+      await using system = await joinSystem({ home: at.box.home })
+      await system.open(shop).order.with({ key: 'order-1' }).start('for Ana')
+    }
+    const steps = [recipe('encryption', 'Encrypt an existing system'), recipe('encryption', 'Replace the key')]
+    const shown = await at.type(`${steps.join('')}cardumen work runs order-1 --json`)
+    assert.match(shown, /for Ana/)
+    await at.type('grep -q "for Ana" before.db; if grep -q "for Ana" after.db; then exit 1; fi')
+    await assert.rejects(joinSystem({ home: at.box.home }), { code: 'encryption-key-wrong' })
+  })
+
   it('sets the grace', async () => {
     await using at = operator()
     await at.box.member('m1')

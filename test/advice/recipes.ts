@@ -56,6 +56,11 @@ export const recipes: Readonly<Record<string, Readonly<Record<string, readonly E
     'A StatefulSet': [needsTool('Kubernetes')],
   },
   deploy: { tsc: [built], esbuild: [built], Vite: [built] },
+  encryption: {
+    'Encrypt stored values': [startsProgram],
+    'Encrypt an existing system': [followed('encrypts a system, and replaces its key')],
+    'Replace the key': [followed('encrypts a system, and replaces its key')],
+  },
   etcd: {
     'Enrol three hosts': [{ reason: 'It needs SSH to three machines.' }, enrolled],
     'An etcd that you already have': [

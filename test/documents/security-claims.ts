@@ -6,7 +6,9 @@ export type Tests = Readonly<Record<string, readonly string[]>>
 /** Each key is the beginning of one claim. */
 export const securityClaims: Readonly<Record<string, Tests>> = {
   // Encrypted values
-  'No value of a run, object': { 'test/secrets/planted-texts.test.ts': ['no text was ever stored, except in files'] },
+  'No value of a run, object': {
+    'test/secrets/planted-texts.test.ts': ['no text was ever stored, except in files and segments'],
+  },
   'A process without the key cannot join': {
     'test/secrets/planted-texts.test.ts': ['a process without the key, or with another, is refused'],
     'test/secrets/encryption.test.ts': [

@@ -121,7 +121,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
     name: 'durable-message-stored-twice',
     breaks: 'A message that is sent again with its key is stored again.',
     file: 'src/services/durable/runs/wait/inbox-messages.ts',
-    find: 'if (receipt !== undefined && (await joinEarlierMessage(parts, key, message, progress))) return',
+    find: 'if (receipt !== undefined && (await joinEarlierMessage(parts, run, message, progress))) return',
     replace: '',
   },
   {

@@ -33,8 +33,8 @@ export const keyMutants: readonly TestedMutant[] = [
     name: 'shared-child-descends-from-first-parent',
     breaks: 'Cancelling the parent that has started a shared child fails the others.',
     file: `${runs}/create/children.ts`,
-    find: '...(!usesExisting && { parent: linkOf(parent, entry), lineage',
-    replace: '...(true && { parent: linkOf(parent, entry), lineage',
+    find: '? ({ isShared: true } as const)',
+    replace: '? ({ isShared: true, parent: linkOf(parent, entry), lineage: lineageBelow(parent) } as const)',
     test: { ...test, title: 'nothing that happens' },
   },
   {

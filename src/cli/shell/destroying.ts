@@ -61,6 +61,7 @@ export const destroyingCommands: Readonly<Record<string, readonly Destroying[]>>
   'work schedules': [{ flags: ['remove'], reaches: objects('path') }],
   'work topics': [{ flags: ['replay', 'cancel', 'remove'], reaches: objects('topic') }],
   'work tuples': [{ flags: ['cancel'], reaches: objects('space') }],
+  'work erase': [{ reaches: () => system }],
   'work discard': [{ reaches: () => system }],
   waits: [{ flags: ['break'], reaches: () => system }],
   encrypt: [{ reaches: () => system }],
