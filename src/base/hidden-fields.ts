@@ -5,7 +5,7 @@
  * hidden whatever their names. Hide before you shorten or match.
  */
 import { invalidOption } from './cardumen-error.ts'
-import { label, quotedLength, withoutSecretValues } from './labelled-values.ts'
+import { headerName, label, quotedLength, withoutSecretValues } from './labelled-values.ts'
 import { quotedPrefix } from './quoted-prefix.ts'
 import { isDenseList } from './option-checks.ts'
 
@@ -13,12 +13,14 @@ export const hiddenMark = '[hidden]'
 
 const usualNames = [
   'password passwords passwd pwd passphrase passwordHash passwordConfirm passwordConfirmation secret secrets token jwt',
-  'authorization cookie cookies credential credentials apiKey accessKey privateKey secretKey connectionString',
+  'auth authorization cookie cookies credential credentials apiKey accessKey privateKey secretKey connectionString',
   'cardNumber cvc cvv',
 ].flatMap((line) => line.split(' '))
 
 /** In a log, a shorter value is a setting such as `THREADS=4`, which its reader needs. */
 const secretCharactersMin = 6
+
+const wholeHeaderName = new RegExp(`^${headerName}$`)
 
 type Variables = Readonly<Record<string, string>>
 
@@ -93,7 +95,9 @@ export class HiddenFields {
     const field = (name: unknown, each: unknown): unknown =>
       each !== undefined && each !== null && this.has(name) ? mark : inner(each)
     if (Array.isArray(value))
-      return value.map((each: unknown) => (isPair(each) ? [inner(each[0]), field(...each)] : inner(each)))
+      return value.map((each: unknown, at) =>
+        isPair(each) ? [inner(each[0]), field(...each)] : field(headerBefore(value, at), each),
+      )
     if (value instanceof Map) return new Map(Array.from(value, ([name, each]) => [inner(name), field(name, each)]))
     if (value instanceof Set) return new Set(Array.from(value, inner))
     if (Object.prototype.toString.call(value) === '[object URL]') return inner(Reflect.get(value, 'href'))
@@ -161,6 +165,12 @@ function folded(name: string): string {
 
 export function isPair(value: unknown): value is [unknown, unknown] {
   return Array.isArray(value) && value.length === 2
+}
+
+/** The name of an item in a flat list of headers, such as Node's `rawHeaders`. A list of plain names of fields has none. */
+export function headerBefore(list: readonly unknown[], at: number): string | undefined {
+  const name = at % 2 === 1 ? list[at - 1] : undefined
+  return typeof name === 'string' && wholeHeaderName.test(name) ? name : undefined
 }
 
 function erasedLength(text: string): number {

@@ -17,11 +17,16 @@ export interface SecretNames {
 
 const colour = String.raw`(?:\x1b\[[\d;]*m)?`
 const anyQuote = String.raw`\\{0,7}["']`
+export const headerName: string = String.raw`(?:[A-Za-z]{1,32}-[A-Za-z-]{1,64}|[Aa]uthorization|[Cc]ookie)`
 const separators = [
   String.raw`\]? => |=>(?=${anyQuote})`,
-  String.raw`(?:\]|%5[Dd])?=|[ \t]+:?=(?!=)`,
+  String.raw`(?:\]|%5[Dd])?=|%3[Dd]|[ \t]+:?=(?!=)`,
   // The comma in `[["token","a"]]`.
   String.raw`,(?<=[[,]\s*\[\s*${anyQuote}[\p{L}\d_-]+${anyQuote},)(?=\s*${anyQuote}[^"']*(?:["']\s*\]|$))`,
+  // The comma in `['Host', 'h', 'X-Api-Key', 'a']`.
+  String.raw`,(?<=${anyQuote}${headerName}${anyQuote},)(?=\s*${anyQuote})`,
+  // `PASSWORD 'a'` in SQL.
+  String.raw` (?<=\bPASSWORD )(?=')`,
   // What lies between the two texts of `{ name: 'token', value: 'a' }`.
   String.raw`,\s*(?:${anyQuote})?value(?:${anyQuote})?:`,
   String.raw`[ \t]*:(?!:|\/\/)`,

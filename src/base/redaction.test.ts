@@ -119,6 +119,11 @@ describe('the rule for a text', () => {
       ['Login failed with password: correct horse', 'Login failed with password: [hidden]'],
       ['password = correct horse, user = ada', 'password = [hidden], user = ada'],
       ['password=true-love,really', 'password=[hidden]'],
+      ["[ 'Host', 'h', 'Authorization', 'Basic YTpi' ]", "[ 'Host', 'h', 'Authorization', '[hidden]' ]"],
+      ['["set-cookie","sid=1","X-Api-Key","k"]', '["set-cookie","[hidden]","X-Api-Key","[hidden]"]'],
+      ['/in?next=%2Freset%3Ftoken%3D4f9a&a=1', '/in?next=%2Freset%3Ftoken%3D[hidden]&a=1'],
+      ["auth: 'ada:swordfish'", "auth: '[hidden]'"],
+      ["ALTER ROLE ada PASSWORD 'sword fish'", "ALTER ROLE ada PASSWORD '[hidden]'"],
       ['accessToken: swordfish', 'accessToken: [hidden]'],
       ['Cookie: _ga=1; sid=2', 'Cookie: [hidden]'],
       ['cardNumber: 4242 4242 4242 4242, cvv:123', 'cardNumber: [hidden], cvv:[hidden]'],
@@ -164,6 +169,7 @@ describe('the rule for an error', () => {
       status: 503,
       url: 'https://ada:s3cr3t@example.com/?token=s3cr3t&page=2',
       sent: [new Map([['Cookie', 's3cr3t']]), [['x-api-key', 's3cr3t']], { name: 'token', value: 's3cr3t' }],
+      rawHeaders: ['Host', 'example.com', 'set-cookie', 's3cr3t'],
       seen: new Set(['password=s3cr3t']),
     }
     const inner = new SuppressedError(new Error('token:s3cr3t'), { password: 's3cr3t' })

@@ -7,7 +7,7 @@
  */
 import { decodeCopy, encode } from './codec/codec.ts'
 import { withoutSequences } from './colours.ts'
-import { HiddenFields, hiddenMark, isPair } from './hidden-fields.ts'
+import { headerBefore, HiddenFields, hiddenMark, isPair } from './hidden-fields.ts'
 import { redacted } from './safe-text.ts'
 import { asError, attempt, isError, isThenable } from './thrown.ts'
 
@@ -68,7 +68,9 @@ export class Redaction {
       inner(name),
       this.#ofField(typeof name === 'string' ? name : field, value),
     ]
-    if (Array.isArray(copy)) return copy.map((each: unknown) => (isPair(each) ? entry(each) : inner(each)))
+    const item = (each: unknown, at: number, list: readonly unknown[]): unknown =>
+      isPair(each) ? entry(each) : usual.has(headerBefore(list, at)) ? hiddenMark : inner(each)
+    if (Array.isArray(copy)) return copy.map(item)
     if (copy instanceof Map) return new Map(Array.from(copy, entry))
     if (copy instanceof Set) return new Set(Array.from(copy, inner))
     const prototype: unknown = Object.getPrototypeOf(copy)

@@ -54,7 +54,7 @@ import type { Waits } from './task-waits.ts'
 import { type MemberRole, tagsOfRole, type Tags } from './member-role.ts'
 import { encryptionFeature, keyMissing } from '../platform/encryption.ts'
 
-const leaseTtlMsDefault = 10_000
+export const leaseTtlMsDefault = 10_000
 /** Time that stopped or busy peers have to acknowledge that this member is leaving. */
 export const leaveAnswerMsMax = 3_000
 /** The shorter time for peers that have not been clients of this member. */

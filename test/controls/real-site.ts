@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -204,6 +204,8 @@ class RealSite implements Site, AsyncDisposable {
   restore(): Promise<void> {
     return this.#whileStopped(async () => {
       await this.command('restore', this.#backupFile)
+      // An erasure would name these.
+      for (const path of globSync(`${this.#sandbox.home}/*/state-replaced-*`)) rmSync(path)
       // The restored system needs the key of its time.
       this.#key = this.#backedUpKey
       // A backup from before a migration is a copy in the new schema.

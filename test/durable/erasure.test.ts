@@ -1,6 +1,7 @@
 /** Erases a customer on real engines, and at once searches every byte of the state folder and of a dump, logs included. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { globSync, rmSync } from 'node:fs'
 import { DatabaseSync } from 'node:sqlite'
 import { after, before, describe, it } from 'node:test'
 import pg from 'pg'
@@ -60,6 +61,17 @@ async function leftBy(erasure: Promise<unknown>): Promise<string[]> {
 }
 
 describe('an erasure on SQLite', () => {
+  it('names the state that a restore has kept, until that is removed', slow, async () => {
+    await using sandbox = new Sandbox()
+    await (await join({ home: sandbox.home })).close()
+    for (const command of ['backup', 'restore']) assert.equal((await sandbox.run([command, 'backup.db'])).code, 0)
+    await using system = await join({ home: sandbox.home })
+    const [path = ''] = globSync(`${sandbox.home}/main/state-replaced-*`)
+    assert.deepEqual(await leftBy(system.runs.erase({ tag: ana })), [`backup ${path}`])
+    rmSync(path)
+    await system.runs.erase({ tag: ana })
+  })
+
   it('leaves no byte in the state folder, while another member works on', async () => {
     await using box = new Sandbox()
     await using system = await join({ home: box.home })

@@ -1,5 +1,6 @@
 /** What an encrypted system does apart from hiding texts, which `planted-texts.test.ts` checks: its keys, its files and its cost. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
@@ -350,6 +351,19 @@ describe('on PostgreSQL', needsPostgres, () => {
     await using keyed = connect({ engine, encryptionKey })
     assert.deepEqual(await Array.fromAsync(keyed.runs.list(), ({ key }) => key), ['before'])
     assert.deepEqual((await keyed.runs.get('before').describe()).input, ['clear'])
+  })
+
+  it('a conversion ends the lease of a member that was killed', async () => {
+    await using sandbox = new Sandbox()
+    const env = { CARDUMEN_ENGINE: server.newSystem() }
+    const program = `const { join } = await import('${import.meta.resolve('../../src/cardumen.ts')}')
+      await join({ leaseTtlMs: 2_000 })
+      process.kill(process.pid, 'SIGKILL')`
+    const { signal } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+      env: { ...process.env, ...env, CARDUMEN_HOME: sandbox.home },
+    })
+    assert.equal(signal, 'SIGKILL')
+    assert.equal((await keysAfter(sandbox, { ...env, CARDUMEN_ENCRYPTION_KEY: newKey() })).length, 1)
   })
 
   it('a conversion that may not change the receipts says so, opens the system, and can be repeated', async () => {

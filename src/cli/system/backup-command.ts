@@ -203,8 +203,9 @@ async function finishConversion(folder: string, address: string | undefined): Pr
     if (engine.encryption === undefined && encryptionKeyOf() !== undefined)
       note('This state is not encrypted. Run "cardumen encrypt" before you start processes that have a key.')
   } catch (error) {
-    if (isCardumenError(error, 'encryption-key-wrong') || isCardumenError(error, 'encryption-pending'))
-      note(`${error.message} ${error.hint}`)
+    if (isCardumenError(error, 'encryption-key-wrong'))
+      note('This state is encrypted. Start your processes with the key that it had when it was copied.')
+    else if (isCardumenError(error, 'encryption-pending')) note(`${error.message} ${error.hint}`)
     else if (!isCardumenError(error, 'state-older')) throw error
   }
 }

@@ -2,7 +2,8 @@
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
 import { counted, someOf } from '../../admin/units.ts'
-import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
+import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
+import { replacedStatesIn } from '../../engines/sqlite/state-files.ts'
 import type { RingRow } from '../../node/encryption/key-ring.ts'
 import { encryptionKeyOf } from '../../node/local/encryption-key.ts'
 import { locationOf, stateFolderOf } from '../../node/local/state-folder.ts'
@@ -72,9 +73,13 @@ async function openSystem(options: Options): Promise<Engine> {
 
 async function encrypt(options: Options, key: string): Promise<void> {
   const { closeForEncryption, encryptValues } = await import('../../node/operations/encrypt/encrypt-values.ts')
+  const folder = stateFolderOf(options)
   const close = async (): Promise<RingRow | undefined> => {
     await using engine = await openSystem(options)
-    return await closeForEncryption(engine, key)
+    return await closeForEncryption(engine, key, {
+      folder: engine.isRemote === true ? undefined : folder,
+      onWait: note,
+    })
   }
   const finished = await close().catch(async (error: unknown) => {
     if (!isCardumenError(error, 'system-absent')) throw error
@@ -87,6 +92,9 @@ async function encrypt(options: Options, key: string): Promise<void> {
   const { ring, ...encrypted } = await encryptValues(system.internals, {
     signal: interruption.signal,
     onProgress: progressNotes(),
+  }).catch((error: unknown) => {
+    if (!isCardumenError(error, 'disk-full')) throw error
+    throw restated(error, { hint: 'Make room on that disk, and repeat the command. The system is closed until then.' })
   })
   await report(options, ring, `Encrypted ${countsText(encrypted)}.`, encrypted)
   if (encrypted.unreachable.length > 0)
@@ -102,6 +110,7 @@ async function encrypt(options: Options, key: string): Promise<void> {
       { hint: "Let the engine's role read and update cardumen_steps.receipts, and repeat the command." },
     )
   note('Earlier backups and dumps are still in clear. Take a new backup, and remove them.')
+  for (const path of replacedStatesIn(folder)) note(`So is ${path}, which a restore has kept.`)
 }
 
 async function rotate(options: Options, key: string, newKey: string | undefined): Promise<void> {
@@ -110,11 +119,11 @@ async function rotate(options: Options, key: string, newKey: string | undefined)
   if (newKey === undefined)
     return await report(
       options,
-      await removeOtherKey(engine, key),
+      await removeOtherKey(engine, key, note),
       'Keep the old key as long as you keep earlier backups.',
     )
   const next = `Restart every process with the new key in ${keyVariable}. Then run "cardumen encrypt --remove-other-key" with it.`
-  await report(options, await addKey(engine, key, newKey), next)
+  await report(options, await addKey(engine, key, newKey, note), next)
 }
 
 async function report(options: Options, ring: RingRow, text: string, encrypted?: EncryptedValues): Promise<void> {

@@ -66,7 +66,7 @@ export const rekeyCommand = defineCommand({
       administration === undefined
         ? stack.use(await openExisting(options))
         : await withEncryption(administration.engine, { encryptionKey: encryptionKeyOf() })
-    if (!isDry) await checkStopped(engine)
+    if (!isDry) await checkStopped(engine, note)
     await administration?.checkReplaceable(folder)
     const secretPrefixes = [gatewayPrefix, passwordPrefix]
     const ownId = isEnrolled(folder) ? enrolledHost(folder).id : undefined

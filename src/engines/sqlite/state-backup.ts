@@ -29,7 +29,7 @@ import { type DatabaseSync, nodeSqlite, openDatabase } from './node-sqlite.ts'
 import { openMarks, OuterLocks } from './outer-locks.ts'
 import { formatOf, hasRunTables, hasTable, isRecognised, markMoved, movedOf, openDurably } from './sqlite-schema.ts'
 import { failureOf, hasCode, isBusy, isDamaged, isDiskFull, isInputOutput, openFailureOf } from './sqlite-failure.ts'
-import { identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-files.ts'
+import { replacedPrefix, identityOf, makeStateFolder, stateFiles, type StateFiles, syncFolder } from './state-files.ts'
 import { type Counters, countersOf, rowReaderOf, snapshotOf, writeSnapshot } from './state-snapshot.ts'
 
 export interface BackedUp {
@@ -253,7 +253,7 @@ export async function lastRevision(folder: string): Promise<number> {
 
 /** The path at which to keep a state that is being replaced. */
 export function replacedPath(folder: string): string {
-  return join(folder, `state-replaced-${new Date().toISOString().replaceAll(':', '-')}.db`)
+  return join(folder, `${replacedPrefix}${new Date().toISOString().replaceAll(':', '-')}.db`)
 }
 
 export async function opened(files: StateFiles): Promise<Connection> {

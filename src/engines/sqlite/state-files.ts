@@ -5,7 +5,7 @@
  * has `state.db` open in SQLite, it must not open the file in any other way: closing any handle of a file drops all POSIX
  * locks that the process holds on it.
  */
-import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, statSync } from 'node:fs'
+import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt } from '../../base/thrown.ts'
@@ -91,4 +91,12 @@ export function syncFolder(folder: string): void {
   const handle = openSync(folder, 'r')
   fsyncSync(handle)
   closeSync(handle)
+}
+
+/** Begins the name of a state that a restore has replaced, and kept. */
+export const replacedPrefix = 'state-replaced-'
+
+export function replacedStatesIn(folder: string): string[] {
+  const names = attempt(() => readdirSync(folder)) ?? []
+  return names.filter((name) => name.startsWith(replacedPrefix)).map((name) => join(folder, name))
 }

@@ -7,6 +7,7 @@ import { type JobThread, jobThreadKey, threadGlobals } from '../jobs/job-thread.
 import { type Owner, workerThreadsOf } from '../jobs/job-workers.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
+import { replacedStatesIn } from '../../engines/sqlite/state-files.ts'
 import type { MemberOptions } from '../../kernel/member.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { rootName } from '../../services/naming/environment.ts'
@@ -90,6 +91,7 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
       warn: log.warn,
       logFailure: switches.logsProblems ? log.error : undefined,
       hasLogFile: switches.hasLogFile,
+      replacedStates: () => replacedStatesIn(folder),
       joinsAnyRelease: switches.joinsAnyRelease,
       takesWork: switches.takesWork,
       breaksDeadlocks: options.breakDeadlocks,

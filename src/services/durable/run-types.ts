@@ -426,8 +426,18 @@ export interface Erasure {
 /** Something that an erasure could not remove. */
 export interface Leftover {
   /** `copy`: a run without the tag has recorded a child that had it. `history`: the engine's log and free pages. */
-  readonly kind: 'not-ended' | 'shared' | 'copy' | 'unreadable' | 'changed' | 'host' | 'store' | 'receipts' | 'history'
-  /** The key of a run, the id of a staged call, or the name of a host, a store or a database. */
+  readonly kind:
+    | 'not-ended'
+    | 'shared'
+    | 'copy'
+    | 'unreadable'
+    | 'changed'
+    | 'host'
+    | 'store'
+    | 'receipts'
+    | 'history'
+    | 'backup'
+  /** The key of a run, the id of a staged call, or the name of a host, a store, a database or a file. */
   readonly name: string
   /** Why it is left, and what to do. */
   readonly message: string

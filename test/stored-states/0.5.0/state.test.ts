@@ -206,7 +206,8 @@ itOpens('0.5.0', ['sqlite', 'postgres', 'backup'], async (state) => {
     ])
     await files.put('/study/mended', '')
     await cardumen('retry', 'pool-study', '--wait')
-    assert.deepEqual(await outputs('1.txt.~1~', '2.txt', '4.txt', '12.txt'), [
+    // The item 1 may be repeated, since its run has expired before the sweep could record its success.
+    assert.deepEqual(await outputs('3.txt.~2~', '2.txt', '4.txt', '12.txt'), [
       'none',
       'result 2\n',
       'result 4\n',

@@ -9,6 +9,8 @@
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { messageOf } from '../../../base/thrown.ts'
+import { Room } from '../../../engines/sqlite/disk-room.ts'
+import { sizeOf, stateFiles } from '../../../engines/sqlite/state-files.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
 import { encryptedPrefixes, isEncrypted, keyRingKey } from '../../../platform/encryption.ts'
 import type { Engine, Entry, Transaction } from '../../../platform/engine.ts'
@@ -20,12 +22,15 @@ import { Scanner } from '../../../store/scanner.ts'
 import { stagedPages } from '../../../store/staged-rows.ts'
 import { copiesWithNewDataKey, type RingRow, ringRowOf, userKeyOf, writeRing } from '../../encryption/key-ring.ts'
 import { auditWrite } from '../audit-write.ts'
+import type { OnWait } from '../living-holders.ts'
 import { checkStopped } from '../rekey/rekey.ts'
 import { encryptReceipts } from './clear-receipts.ts'
 import { LargeValues } from './large-values.ts'
 
 /** Writes that wait together share a commit. */
 const writesAtOnce = 128
+/** SQLite's log of changes gets a copy of the values, and the file is then rewritten through its write-ahead log. */
+const roomPerStateByte = 3
 
 /** How many of each have been encrypted. */
 export type EncryptedCounts = Record<'runs' | 'parts' | 'rows' | 'largeValues' | 'receipts', number>
@@ -44,19 +49,37 @@ interface EncryptingOptions {
 
 /**
  * Closes the system for `encryptValues`, and ends this engine object. Resolves to the ring instead if all values are encrypted.
- * @throws CardumenError `state-in-use`.
+ * @param options.folder - the state folder, if the engine is the SQLite in it.
+ * @throws CardumenError `state-in-use`, `disk-full`.
  */
-export async function closeForEncryption(engine: Engine, key: string): Promise<RingRow | undefined> {
+export async function closeForEncryption(
+  engine: Engine,
+  key: string,
+  { folder, onWait }: { readonly folder?: string | undefined; readonly onWait?: OnWait } = {},
+): Promise<RingRow | undefined> {
   const entry = await engine.get(keyRingKey)
   const row = entry && ringRowOf(entry)
   if (row !== undefined && row.stage === undefined) return row
-  await checkStopped(engine)
+  await checkStopped(engine, onWait)
+  if (row === undefined && folder !== undefined) checkRoom(folder)
   const copies = row?.copies ?? copiesWithNewDataKey([userKeyOf(key)])
   if (!(await writeRing(engine, entry, { copies, stage: 'converting' }))) throw overtaken()
   // A process that has opened the engine just before leaves when it sees the ring.
   await checkStopped(engine)
   await engine.endClients?.()
   return undefined
+}
+
+/** A closed system lets no command make room. */
+function checkRoom(folder: string): void {
+  const files = stateFiles(folder)
+  const neededBytes = roomPerStateByte * sizeOf(files.database)
+  if (!new Room(folder, files.ballast).fits(neededBytes))
+    throw new CardumenError(
+      'disk-full',
+      `The conversion needs ${Math.ceil(neededBytes / 2 ** 20)} MiB of free space in ${folder}. Nothing was changed.`,
+      { hint: 'Make room on that disk, and repeat the command.' },
+    )
 }
 
 /** Takes the member of `cardumen encrypt`. If it fails, the system stays closed until a call succeeds. */

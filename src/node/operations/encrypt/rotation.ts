@@ -21,13 +21,14 @@ import {
   writeRing,
 } from '../../encryption/key-ring.ts'
 import { auditWrite } from '../audit-write.ts'
+import { ofLivingHolders, type OnWait } from '../living-holders.ts'
 
 const namesShownMax = 8
 
 /** Lets both keys open the system. It can be repeated. @throws CardumenError `encryption-pending`, `state-in-use`. */
-export function addKey(engine: Engine, ownKey: string, newKey: string): Promise<RingRow> {
+export function addKey(engine: Engine, ownKey: string, newKey: string, onWait?: OnWait): Promise<RingRow> {
   const [own, next] = [userKeyOf(ownKey), userKeyOf(newKey)]
-  return changeRing(engine, (row) => {
+  return changeRing(engine, onWait, (row) => {
     if (keyNamesOf(row).includes(keyNameOf(next.id))) return row
     if (row.copies.length === 1) return { ...row, copies: copiesWithNewDataKey([own, next], dataKeysIn(row, own)) }
     throw new CardumenError('state-in-use', `The system already has the two keys ${keyNamesOf(row).join(' and ')}.`, {
@@ -37,15 +38,15 @@ export function addKey(engine: Engine, ownKey: string, newKey: string): Promise<
 }
 
 /** Afterwards only this key opens the system. @throws CardumenError `encryption-pending`, `state-in-use`. */
-export function removeOtherKey(engine: Engine, ownKey: string): Promise<RingRow> {
+export function removeOtherKey(engine: Engine, ownKey: string, onWait?: OnWait): Promise<RingRow> {
   const own = userKeyOf(ownKey)
-  return changeRing(engine, (row) => {
+  return changeRing(engine, onWait, (row) => {
     dataKeysIn(row, own)
     return row.copies.length === 1 ? row : { ...row, copies: row.copies.filter((copy) => keyIdOf(copy) === own.id) }
   })
 }
 
-async function changeRing(engine: Engine, change: (row: RingRow) => RingRow): Promise<RingRow> {
+async function changeRing(engine: Engine, onWait: OnWait, change: (row: RingRow) => RingRow): Promise<RingRow> {
   for (;;) {
     const entry = await engine.get(keyRingKey)
     if (entry === undefined)
@@ -55,7 +56,7 @@ async function changeRing(engine: Engine, change: (row: RingRow) => RingRow): Pr
     const row = ringRowOf(entry)
     const next = change(row)
     if (next === row) return row
-    await checkMembersHave(engine, keyNamesOf(next))
+    await checkMembersHave(engine, keyNamesOf(next), onWait)
     const [before, after] = [new Set(keyNamesOf(row)), new Set(keyNamesOf(next))]
     const name = `encryption key ${[...before.symmetricDifference(after)].join(' ')}`
     const audit = auditWrite(engine, 'encrypt', entry.revision, {
@@ -66,8 +67,8 @@ async function changeRing(engine: Engine, change: (row: RingRow) => RingRow): Pr
   }
 }
 
-async function checkMembersHave(engine: Engine, keyNames: readonly string[]): Promise<void> {
-  const names = await membersWithoutKeys(engine, keyNames)
+async function checkMembersHave(engine: Engine, keyNames: readonly string[], onWait: OnWait): Promise<void> {
+  const names = await ofLivingHolders(engine, () => membersWithoutKeys(engine, keyNames), onWait)
   if (names.length === 0) return
   const more = names.length > namesShownMax ? `, and ${names.length - namesShownMax} more` : ''
   const shown = names.slice(0, namesShownMax).join(', ') + more

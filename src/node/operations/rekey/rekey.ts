@@ -21,6 +21,7 @@ import { directoryIdentity, rootObject } from '../../../services/naming/director
 import { agentRows, authorityKey, memberRows, tokenRows } from '../../hosts/host-rows.ts'
 import { ContentReader } from '../../hosts/moving/stored-contents.ts'
 import { auditWrite } from '../audit-write.ts'
+import { ofLivingHolders, type OnWait } from '../living-holders.ts'
 import { findHolders, type Holders } from './capability-holders.ts'
 import { type ChangingIdentities, type ChangingIdentity, changingIdentities } from './identities.ts'
 import { findPrograms, writesForPrograms } from './program-capabilities.ts'
@@ -54,10 +55,14 @@ export async function holdersOfOldKeys(engine: Engine, options: RekeyOptions): P
 }
 
 /** @throws CardumenError `state-in-use` while anything runs, or a change of the directory is unfinished. */
-export async function checkStopped(engine: Engine): Promise<void> {
-  let running: Entry[] = []
+export async function checkStopped(engine: Engine, onWait?: OnWait): Promise<void> {
+  const findRunning = async (): Promise<Entry[]> => [
+    ...(await entriesBelow(engine, agentRows.prefix)),
+    ...(await entriesBelow(engine, memberRows.prefix)),
+  ]
+  let running = await ofLivingHolders(engine, findRunning, onWait)
   for (let look = 0; look < looksMax; look++) {
-    running = [...(await entriesBelow(engine, agentRows.prefix)), ...(await entriesBelow(engine, memberRows.prefix))]
+    running = await findRunning()
     if (running.length === 0) return await checkDirectory(engine)
     for (const { lease } of running) if (lease !== undefined) engine.suspect(lease)
     await sleep(hostClock, lookPollMs, undefined)

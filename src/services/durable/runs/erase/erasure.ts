@@ -33,6 +33,7 @@ export interface ErasureParts extends ScopeParts {
   readonly committed: CommittedStarts
   /** See `Contents.collectEverywhere`. */
   collectValues(this: void, signal: Signal): Promise<readonly Uncollected[]>
+  readonly replacedStates?: (() => readonly string[]) | undefined
 }
 
 export async function erase(
@@ -56,7 +57,7 @@ export async function erase(
     piecesDone: () => scope.piecesDone,
   }
   const atOnce = { subject, signal, timeoutMs: Infinity, executedIfGivenUp: 'unknown' } as const
-  const note = { what: 'erased', who: member.address, name: auditNameOf(scope.result) } as const
+  const note = { what: 'erased', who: member.address, name: scope.result.id } as const
   const endAudit = await request(member, inPieces, (guard) => guard.write(() => member.audit.begin(note)))
   const audit = (failed?: string): Promise<void> =>
     request(member, { subject }, () => endAudit({ name: auditNameOf(scope.result), ...(failed && { failed }) }))
@@ -81,6 +82,8 @@ export async function erase(
     })
     report('history')
     await request(member, atOnce, (guard) => forgetHistory(scope, guard))
+    for (const name of parts.replacedStates?.() ?? [])
+      scope.leave({ kind: 'backup', name, message: 'A restore has kept this earlier state. Remove the file.' })
     if (scope.left.length > 0) throw incompleteErasure(scope.result, scope.left)
   } catch (error) {
     // If this write fails too, the entry stays `unfinished`.
