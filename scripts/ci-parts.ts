@@ -40,6 +40,7 @@ const anotherState = 'What another release has stored; the gate opens the states
 
 /** The only files that the gate does not run. Each plants bugs to check other tests, mainly tries other software, or has further variants of a feature. */
 export const outsideGate: Readonly<Record<string, string>> = {
+  'examples/index-files/main.test.ts': 'An example under kills; the gate kills members in its campaigns.',
   'examples/learn-cost/main.test.ts': 'A teaching program; the gate runs threads in user space.',
   'examples/learn-lost-updates/main.test.ts': 'A teaching program; the gate runs each primitive of threads.',
   'examples/learn-parallel/main.test.ts': 'A teaching program; the gate runs other teaching programs on threads.',
@@ -63,6 +64,7 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/console/hosts.test.ts': "Killing another host's members; the gate kills a local one, and drains a host.",
   'test/console/phone.test.ts': 'Each view on a phone; the gate walks through each on a desktop.',
   'test/console/run-filter.test.ts': 'A bulk change in two consoles; the gate searches and changes runs in one.',
+  'test/console/traces.test.ts': 'The view Traces with files and seeds; the gate opens each view.',
   'test/coordination/groups-on-hosts.test.ts': 'A group on two hosts; the gate has groups of processes.',
   'test/course/solutions-mutated.test.ts': 'Bugs in the solutions, for the grader.',
   'test/course/stored-state.test.ts': 'Bugs in what the solutions store, for the grader.',
@@ -76,6 +78,7 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/files/collection-on-etcd.test.ts': 'Collection on etcd; the gate collects on SQLite and PostgreSQL.',
   'test/files/copies-on-hosts.test.ts': 'Copies on three hosts; the gate simulates them, and drains a real host.',
   'test/files/dav/clients.test.ts': 'litmus, rclone, cadaver and davfs2; the gate sends the requests of WebDAV itself.',
+  'test/files/mount-model.test.ts': 'Three mounts under faults; the gate uses two mounts at once.',
   'test/gateway/hosts.test.ts': 'Gateways on two hosts; the gate runs them on one.',
   'test/hosts/deploy/containers.test.ts': 'The files for Docker and Kubernetes; the gate starts and drains hosts.',
   'test/hosts/deploy/systemd.test.ts': "systemd's units; the gate starts and drains hosts.",
@@ -96,6 +99,7 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/package/agent-template.test.ts': "The AI SDK in the agent's template; the gate runs the other templates.",
   'test/package/apps.test.ts': 'Next.js, Vite, NestJS and Hono; the gate runs the tutorials.',
   'test/package/console-servers.test.ts': "Three web frameworks and nginx; the gate serves the console's handler.",
+  'test/package/day-at-home.test.ts': "Everyday programs on a mount; the gate has those of a lab's first week.",
   'test/package/nestjs-queues.test.ts': 'NestJS with queues; the gate runs queues.',
   'test/package/observability.test.ts': "OpenTelemetry's exporters and a logger; the gate checks the spans.",
   'test/package/oldest-compiler.test.ts': 'The oldest TypeScript; the gate compiles the same programs with the newest.',
