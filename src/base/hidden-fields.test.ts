@@ -21,7 +21,9 @@ describe('hidden fields', () => {
     const fields = { password: 'a "b\' s3cr3t\\', credentials: { a: ['}', 's3cr3t'] }, user: 'ada' }
     const map = new Map(Object.entries(fields))
     const headers = [['Authorization', 's3cr3t'], { name: 'Cookie', value: 's3cr3t' }, ['From', 'ada']]
+    const flat = ['From', 'ada', 'X-Api-Key', 's3cr3t']
     for (const value of [
+      ...[flat, JSON.stringify(flat), inspect(flat)],
       ...[headers, JSON.stringify(headers), inspect(headers)],
       ...['user[password]=s3cr3t&a=ada', 'user%5Bpassword%5D=s3cr3t&a=ada'],
       ...[[{ fields }], map, [...map], new Set([fields]), new Error('no', { cause: fields })],
@@ -44,6 +46,7 @@ describe('hidden fields', () => {
       '{"token":"[hidden]"}',
       'token=[hidden]',
       '["token","a"]',
+      '{"kind":"access-token","user":"ada"}',
       '[["token","a","b"]]',
       '{"token":"[hid… [+9]',
       '["Your password:","a"]',

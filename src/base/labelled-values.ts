@@ -23,8 +23,8 @@ const separators = [
   String.raw`(?:\]|%5[Dd])?=|%3[Dd]|[ \t]+:?=(?!=)`,
   // The comma in `[["token","a"]]`.
   String.raw`,(?<=[[,]\s*\[\s*${anyQuote}[\p{L}\d_-]+${anyQuote},)(?=\s*${anyQuote}[^"']*(?:["']\s*\]|$))`,
-  // The comma in `['Host', 'h', 'X-Api-Key', 'a']`.
-  String.raw`,(?<=${anyQuote}${headerName}${anyQuote},)(?=\s*${anyQuote})`,
+  // The comma in `['Host', 'h', 'X-Api-Key', 'a']`, but not one before the next field of an object.
+  String.raw`,(?<=${anyQuote}${headerName}${anyQuote},)(?=\s*${anyQuote}(?![^"']{0,256}["']\s*:))`,
   // `PASSWORD 'a'` in SQL.
   String.raw` (?<=\bPASSWORD )(?=')`,
   // What lies between the two texts of `{ name: 'token', value: 'a' }`.
