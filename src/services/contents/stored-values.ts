@@ -44,12 +44,13 @@ export function valuesOf({ engine: { encryption }, crypto }: ValuesParts, conten
     async store(bytes, holder, signal, tags) {
       if (bytes.length <= inlineBytesMax) return bytes
       checkValueSize(bytes)
-      const isEncrypting = encryption !== undefined && hasUserValues(holder)
-      const stored = isEncrypting ? encryption.encryptLarge(bytes, crypto.sha256(bytes)) : bytes
+      const digest = encryption !== undefined && hasUserValues(holder) ? crypto.sha256(bytes) : undefined
+      const stored = (digest && encryption?.encryptLarge(bytes, digest)) ?? bytes
       const reference = await contents.add(stored, holder, signal, tags?.map(labelOf))
       // With this digest, a repeated start can be compared with the value without reading it.
       const plain = unmarked(bytes)
-      return plain === stored ? reference : { ...reference, unmarkedDigest: crypto.sha256(plain).toHex() }
+      const unmarkedDigest = plain === bytes ? digest : crypto.sha256(plain)
+      return unmarkedDigest === undefined ? reference : { ...reference, unmarkedDigest: unmarkedDigest.toHex() }
     },
     async load(value, signal) {
       if (value instanceof Uint8Array) return value
