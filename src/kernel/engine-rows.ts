@@ -1,5 +1,6 @@
 /** What several parts of a member do with rows of the engine: read all under a prefix, claim one, and refuse one that cannot be read. */
 import { CardumenError } from '../base/cardumen-error.ts'
+import { chunksOf } from '../base/chunks.ts'
 import { decode } from '../base/codec/codec.ts'
 import { attempt } from '../base/thrown.ts'
 import type { Clock } from '../platform/clock.ts'
@@ -85,6 +86,12 @@ export async function entriesAt(engine: Engine, keys: readonly string[]): Promis
     for (const entry of found) if (entry !== undefined) entries.push(entry)
   }
   return entries
+}
+
+/** Takes as many transactions as the number of keys needs. */
+export async function deleteRows(engine: Engine, keys: readonly string[]): Promise<void> {
+  for (const some of chunksOf(keys, operationsPerTransactionMax))
+    await engine.transact({ then: some.map((key) => ({ kind: 'delete', key })) })
 }
 
 /**

@@ -1,7 +1,6 @@
 /** Removes the applied records that no absorber needs any more (`absorber.ts`), and old refusals. */
-import { chunksOf } from '../base/chunks.ts'
 import { attempt } from '../base/thrown.ts'
-import { pagesOf } from '../kernel/engine-rows.ts'
+import { deleteRows, pagesOf } from '../kernel/engine-rows.ts'
 import { type Condition, type Engine, type Entry, operationsPerTransactionMax } from '../platform/engine.ts'
 import type { Staging } from '../platform/staging.ts'
 import type { Participant } from './participant.ts'
@@ -35,7 +34,7 @@ export async function sweepIfDue({ engine, clock }: Participant, staging: Stagin
     // The process that wrote an applied record may have died before it removed the row.
     await staging.remove(keys.map((key) => key.slice(donePrefix.length)))
     await renew([])
-    await deleteAll(engine, keys)
+    await deleteRows(engine, keys)
   }
 }
 
@@ -53,12 +52,7 @@ async function removeOldRefusals(engine: Engine, nowMs: number): Promise<void> {
   for await (const { id, atMs } of refusedWrites(engine)) {
     if (atMs >= nowMs - refusalsKeptDays * 86_400_000) break
     keys.push(refusedPrefix + id)
-    if (keys.length === operationsPerTransactionMax) await deleteAll(engine, keys.splice(0))
+    if (keys.length === operationsPerTransactionMax) await deleteRows(engine, keys.splice(0))
   }
-  await deleteAll(engine, keys)
-}
-
-async function deleteAll(engine: Engine, keys: readonly string[]): Promise<void> {
-  for (const some of chunksOf(keys, operationsPerTransactionMax))
-    await engine.transact({ then: some.map((key) => ({ kind: 'delete', key })) })
+  await deleteRows(engine, keys)
 }

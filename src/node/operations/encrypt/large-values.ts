@@ -11,8 +11,8 @@ import { chunksOf } from '../../../base/chunks.ts'
 import { decode, encodeOwn } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { attempt } from '../../../base/thrown.ts'
+import { deleteRows } from '../../../kernel/engine-rows.ts'
 import { encryptedStart, hasUserValues, isEncrypted } from '../../../platform/encryption.ts'
-import { operationsPerTransactionMax } from '../../../platform/engine.ts'
 import { holderExists } from '../../../services/contents/client.ts'
 import {
   type ContentReference,
@@ -37,7 +37,7 @@ export class LargeValues {
   readonly #signal: Signal | undefined
   /** By the digest of the clear content. */
   readonly #replacements = new Map<string, ContentReference>()
-  readonly #clearReferences: ReferenceRow[] = []
+  readonly #clearReferenceKeys: string[] = []
 
   constructor(parts: Pick<Wiring, 'member' | 'contents'>, signal: Signal | undefined) {
     this.#parts = parts
@@ -61,13 +61,9 @@ export class LargeValues {
     return this.#replaceIn(row) ? encodeOwn(row) : bytes
   }
 
-  /** Call this when no row refers to a clear content any more. Resolves to the digests of those contents. */
-  async dropClear(): Promise<string[]> {
-    for (const some of chunksOf(this.#clearReferences, operationsPerTransactionMax))
-      await this.#parts.member.engine.transact({
-        then: some.map(({ digest, holder }) => ({ kind: 'delete', key: referenceKey(digest, holder) })),
-      })
-    return [...new Set(this.#clearReferences.map(({ digest }) => digest))]
+  /** Call this when no row refers to a clear content any more. */
+  async dropClear(): Promise<void> {
+    await deleteRows(this.#parts.member.engine, this.#clearReferenceKeys)
   }
 
   async #encrypt(row: ReferenceRow, onStored: () => void): Promise<void> {
@@ -85,7 +81,7 @@ export class LargeValues {
       this.#replacements.set(row.digest, stored)
       onStored()
     }
-    this.#clearReferences.push(row)
+    this.#clearReferenceKeys.push(referenceKey(row.digest, row.holder))
   }
 
   /** A user's value is bytes within the row, so this never looks into one. */

@@ -6,9 +6,8 @@
  *     durable/erasure/LABEL/copy/HASH    a run without the tag that has recorded a child with it
  *     durable/erasure/LABEL/disks        empty; a large value was on the hosts' disks
  */
-import { chunksOf } from '../../../../base/chunks.ts'
-import { entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
-import { type Engine, operationsPerTransactionMax } from '../../../../platform/engine.ts'
+import { deleteRows, entriesOf, pagesOf } from '../../../../kernel/engine-rows.ts'
+import type { Engine } from '../../../../platform/engine.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { decodeRow, encodeRow } from '../../../../store/row-formats.ts'
 import { isAnyOnDisks, labelOf, ownerOf } from '../../../contents/interface.ts'
@@ -45,7 +44,7 @@ export function ownerOfRun(key: string): string {
   return ownerOf(rowNameOf(key))
 }
 
-export function emptyBatch(): Batch {
+function emptyBatch(): Batch {
   return { owners: new Set(), groups: new Map() }
 }
 
@@ -117,9 +116,4 @@ export class ErasureNotes {
         entries.map(({ key }) => key),
       )
   }
-}
-
-export async function deleteRows(engine: Engine, keys: readonly string[]): Promise<void> {
-  for (const some of chunksOf(keys, operationsPerTransactionMax))
-    await engine.transact({ then: some.map((key) => ({ kind: 'delete', key })) })
 }
