@@ -164,7 +164,8 @@ export function quotedLength(text: string, quote: string): number {
 function continuedLength(text: string, quote: string): number {
   let length = quotedLength(text, quote)
   for (;;) {
-    const gap = continuation.exec(text.slice(length))?.[0]
+    // SQL, YAML and CSV write a quote within a text twice.
+    const gap = text[length] === quote ? '' : continuation.exec(text.slice(length))?.[0]
     if (gap === undefined) return length
     length += gap.length
     length += quotedLength(text.slice(length), text.charAt(length))

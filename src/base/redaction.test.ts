@@ -124,6 +124,8 @@ describe('the rule for a text', () => {
       ['/in?next=%2Freset%3Ftoken%3D4f9a&a=1', '/in?next=%2Freset%3Ftoken%3D[hidden]&a=1'],
       ["auth: 'ada:swordfish'", "auth: '[hidden]'"],
       ["ALTER ROLE ada PASSWORD 'sword fish'", "ALTER ROLE ada PASSWORD '[hidden]'"],
+      ["ALTER ROLE ada PASSWORD 'it''s a fish' LOGIN", "ALTER ROLE ada PASSWORD '[hidden]' LOGIN"],
+      ['password="say ""fish"" twice" user=ada', 'password="[hidden]" user=ada'],
       ['accessToken: swordfish', 'accessToken: [hidden]'],
       ['Cookie: _ga=1; sid=2', 'Cookie: [hidden]'],
       ['cardNumber: 4242 4242 4242 4242, cvv:123', 'cardNumber: [hidden], cvv:[hidden]'],
