@@ -61,12 +61,12 @@ export async function checkStopped(engine: Engine, onWait?: OnWait): Promise<voi
     ...(await entriesBelow(engine, memberRows.prefix)),
   ]
   let running = await ofLivingHolders(engine, findRunning, onWait)
-  for (let look = 0; look < looksMax; look++) {
-    running = await findRunning()
-    if (running.length === 0) return await checkDirectory(engine)
+  for (let look = 0; running.length > 0 && look < looksMax; look++) {
     for (const { lease } of running) if (lease !== undefined) engine.suspect(lease)
     await sleep(hostClock, lookPollMs, undefined)
+    running = await findRunning()
   }
+  if (running.length === 0) return await checkDirectory(engine)
   const names = running.slice(0, namesShownMax).map(({ key }) => key.replace(/^agent\//, 'host ').replace('/', ' '))
   if (running.length > namesShownMax) names.push(`and ${running.length - namesShownMax} more`)
   throw new CardumenError('state-in-use', `The system is running: ${names.join(', ')}.`, {
