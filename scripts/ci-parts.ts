@@ -1,10 +1,12 @@
 /**
  * The parts of `.ci/full`. The first, `gate`, is `.ci/run`.
  *
- * The gate runs each feature once, with few seeds and small sizes, and leaves out the files of `outsideGate`. Each file runs thoroughly in
+ * The gate runs each feature once, with few seeds and small sizes, and leaves out the slow tests of `outside-gate.ts`. Each file runs thoroughly in
  * exactly one part: the first whose `tests` has a start of its path, or else `core`.
  */
 import type { Effort } from './kept-results.ts'
+import { isInGate } from './outside-gate.ts'
+import { thoroughFiles } from './thorough-files.ts'
 
 export interface Stage {
   /** Its results are kept under this name, so no two stages share one. */
@@ -36,86 +38,6 @@ const script = (name: string, ...options: readonly string[]): Stage => ({
 })
 const onNewerEtcd = 'build/newer-etcd/usr/bin'
 const faultTable = 'test/hosts/fault-table.test.ts'
-const anotherState = 'What another release has stored; the gate opens the states of the last and of 0.1.1.'
-
-/** The only files that the gate does not run. Each plants bugs to check other tests, mainly tries other software, or has further variants of a feature. */
-export const outsideGate: Readonly<Record<string, string>> = {
-  'examples/index-files/main.test.ts': 'An example under kills; the gate kills members in its campaigns.',
-  'examples/learn-cost/main.test.ts': 'A teaching program; the gate runs threads in user space.',
-  'examples/learn-lost-updates/main.test.ts': 'A teaching program; the gate runs each primitive of threads.',
-  'examples/learn-parallel/main.test.ts': 'A teaching program; the gate runs other teaching programs on threads.',
-  'examples/learn-printer-and-scanner/main.test.ts': 'A teaching program; the gate runs deadlocks of threads.',
-  'examples/learn-producers-and-consumers/main.test.ts': 'A teaching program; the gate runs each primitive of threads.',
-  'examples/learn-quadrants/main.test.ts': 'A teaching program; the gate runs other teaching programs on threads.',
-  'examples/learn-readers-and-writers/main.test.ts': 'A teaching program; the gate runs each primitive of threads.',
-  'examples/matrix/main.test.ts': 'An example on three hosts; the gate runs segments in processes.',
-  'examples/prices/main.test.ts': 'An example; the gate keeps and upgrades services.',
-  'examples/shop/shop.test.ts': 'An example under kills; the gate kills members in its campaigns.',
-  'test/advice/doctor.test.ts': 'Each hint of doctor in its printed words; the gate runs its checks.',
-  'test/advice/recipes.test.ts': 'Each recipe for operators in its own words; the gate runs the same commands.',
-  'test/advice/status.test.ts': 'Each hint of status as each role; the gate follows those that could do harm.',
-  'test/builds/separate-disks.test.ts': 'autotools and CMake; the gate runs the shell that make uses.',
-  'test/campaign/planted-bugs.test.ts': 'Bugs in a member, for the checkers of campaigns.',
-  'test/compute/coming-from-slurm.test.ts': 'Each row of that page; the gate runs the same commands in other tests.',
-  'test/compute/keeper-hosts.test.ts': 'Kept services on several hosts; the gate keeps them on several daemons.',
-  'test/compute/programs-of-previous-release.test.ts': 'Daemons of two releases; the gate runs those of this one.',
-  'test/console/example.test.ts': 'The demo with its console; the gate runs each alone.',
-  'test/console/first-view.test.ts': 'The view for an address without one; the gate opens each view.',
-  'test/console/hosts.test.ts': "Killing another host's members; the gate kills a local one, and drains a host.",
-  'test/console/phone.test.ts': 'Each view on a phone; the gate walks through each on a desktop.',
-  'test/console/run-filter.test.ts': 'A bulk change in two consoles; the gate searches and changes runs in one.',
-  'test/console/traces.test.ts': 'The view Traces with files and seeds; the gate opens each view.',
-  'test/coordination/groups-on-hosts.test.ts': 'A group on two hosts; the gate has groups of processes.',
-  'test/course/solutions-mutated.test.ts': 'Bugs in the solutions, for the grader.',
-  'test/course/stored-state.test.ts': 'Bugs in what the solutions store, for the grader.',
-  'test/documents/learn/course.test.ts': "The course's experiments; the gate runs each algorithm of the lab.",
-  'test/documents/last-manual.test.ts': "The programs of the last manual; the gate runs those of today's.",
-  'test/durable/sql-starts-in-operation.test.ts': 'Migration, failover and pg_cron; the gate has calls from SQL.',
-  'test/durable/work-off-processes.test.ts': 'Frozen workers on each engine; the gate freezes those of an application.',
-  'test/engines/postgres-run-bugs.test.ts': 'Bugs in the SQL, for the model of run stores.',
-  'test/engines/postgres-run-shapes.test.ts': 'The cost of a job in more shapes of queues; the gate checks the plans.',
-  'test/engines/power-cut.test.ts': 'SQLite and ext4 in a power cut; the gate has disks that fail to sync.',
-  'test/files/collection-on-etcd.test.ts': 'Collection on etcd; the gate collects on SQLite and PostgreSQL.',
-  'test/files/copies-on-hosts.test.ts': 'Copies on three hosts; the gate simulates them, and drains a real host.',
-  'test/files/dav/clients.test.ts': 'litmus, rclone, cadaver and davfs2; the gate sends the requests of WebDAV itself.',
-  'test/files/mount-model.test.ts': 'Three mounts under faults; the gate uses two mounts at once.',
-  'test/gateway/hosts.test.ts': 'Gateways on two hosts; the gate runs them on one.',
-  'test/hosts/deploy/containers.test.ts': 'The files for Docker and Kubernetes; the gate starts and drains hosts.',
-  'test/hosts/deploy/systemd.test.ts': "systemd's units; the gate starts and drains hosts.",
-  'test/hosts/enrolment/full-etcd.test.ts': 'A full etcd; the gate fills the disks of SQLite and PostgreSQL.',
-  'test/hosts/enrolment/moves-and-faults.test.ts':
-    'A service that moves between hosts; the gate moves it between processes.',
-  'test/hosts/lending.test.ts': 'A run on lent workstations; the gate lends one to a detached program.',
-  'test/hosts/migration/growing.test.ts': 'All migrations of a project in a row; the gate has one in each direction.',
-  'test/hosts/migration/run-store.test.ts': 'Queues through every engine; the gate moves a waiting run through each.',
-  'test/hosts/parallel-make.test.ts': 'GNU make on three hosts; the gate runs the shell that make uses.',
-  'test/hosts/postgres/colleagues.test.ts': "Several users of one machine; the gate has them in a lab's first week.",
-  'test/hosts/postgres/waiting-drain.test.ts': "A waiting drain's timeout; the gate has such a drain in a lab's week.",
-  'test/hosts/time-slices.test.ts': 'Time slices when a daemon dies; the gate lets two gangs of MPI take turns.',
-  'test/hosts/tuples-and-networks.test.ts': 'Three examples on three hosts; the gate serves TCP, and lends a host.',
-  'test/hosts/unreachable.test.ts': 'A host behind NAT; the gate simulates members that cannot be dialled.',
-  'test/members/small-container.test.ts': "Node under the kernel's limit of memory; the gate reads such limits.",
-  'test/package/agent-providers.test.ts': "Each model provider's package; the gate runs steps and streams.",
-  'test/package/agent-template.test.ts': "The AI SDK in the agent's template; the gate runs the other templates.",
-  'test/package/apps.test.ts': 'Next.js, Vite, NestJS and Hono; the gate runs the tutorials.',
-  'test/package/console-servers.test.ts': "Three web frameworks and nginx; the gate serves the console's handler.",
-  'test/package/day-at-home.test.ts': "Everyday programs on a mount; the gate has those of a lab's first week.",
-  'test/package/nestjs-queues.test.ts': 'NestJS with queues; the gate runs queues.',
-  'test/package/observability.test.ts': "OpenTelemetry's exporters and a logger; the gate checks the spans.",
-  'test/package/oldest-compiler.test.ts': 'The oldest TypeScript; the gate compiles the same programs with the newest.',
-  'test/package/production-builds.test.ts': 'Next.js and Nitro; the gate installs the tarball.',
-  'test/package/sql-libraries.test.ts': "Each SQL library's transactions; the gate runs those of pg.",
-  'test/package/ways-to-install.test.ts': 'The package from git and from a folder; the gate installs the tarball.',
-  'test/platforms/first-minute.test.ts': 'Older Nodes, Bun and Deno.',
-  'test/stored-states/0.1.0/state.test.ts': anotherState,
-  'test/stored-states/0.2.0/state.test.ts': anotherState,
-  'test/stored-states/0.2.1/state.test.ts': anotherState,
-  'test/stored-states/0.3.0/state.test.ts': anotherState,
-  'test/stored-states/0.4.0/state.test.ts': anotherState,
-  'test/stored-states/0.5.0/state.test.ts': anotherState,
-  'test/stored-states/0.6.0/state.test.ts': anotherState,
-  'test/threads/matrix-kills.test.ts': 'Random kills in further primitives; the gate has those of matrix-death.',
-}
 
 export const parts: Readonly<Record<string, Part>> = {
   gate: {
@@ -469,17 +391,18 @@ export function partOf(path: string): string {
 }
 
 export function stagesOf(name: string, testFiles: readonly string[]): readonly Stage[] {
-  const tests: Stage =
-    name === 'gate'
-      ? { name: 'the tests, with few seeds', effort: 'slow', files: testFiles.filter(isInGate) }
-      : {
-          name: `the tests of the part "${name}"`,
-          effort: 'thorough',
-          files: testFiles.filter((path) => partOf(path) === name),
-        }
-  return [...(parts[name]?.stages ?? []), ...(tests.files?.length === 0 ? [] : [tests])]
+  const stages = [...(parts[name]?.stages ?? []), ...testStagesOf(name, testFiles)]
+  return stages.filter(({ files }) => files?.length !== 0)
 }
 
-export function isInGate(path: string): boolean {
-  return !Object.hasOwn(outsideGate, path)
+function testStagesOf(name: string, testFiles: readonly string[]): readonly Stage[] {
+  if (name !== 'gate') {
+    const files = testFiles.filter((path) => partOf(path) === name)
+    return [{ name: `the tests of the part "${name}"`, effort: 'thorough', files }]
+  }
+  const restOfNpmTest = testFiles.filter((path) => !isInGate(path) && !thoroughFiles.has(path))
+  return [
+    { name: 'the tests, with few seeds', effort: 'slow', files: testFiles.filter(isInGate) },
+    { name: 'the rest of npm test', effort: 'plain', files: restOfNpmTest },
+  ]
 }

@@ -19,7 +19,7 @@ const workload = `
   const { user, system } = process.cpuUsage()
   console.log(String((user + system) / 1000))`
 
-/** The CPU time of the workload on the machine whose seconds are stored, which is about the slowest that runs the gate. */
+/** The CPU time of the workload on the machine whose seconds are stored. The slowest that runs the gate takes twice as long. */
 const referenceCpuMs = 250
 /** A virtual machine changes its speed with the load of its neighbours, so a long run measures it again and again. */
 const intervalMs = 20_000

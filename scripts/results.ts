@@ -1,6 +1,6 @@
 /** Shows and annotates the kept results of the checks, for `npm run results`. */
 import process from 'node:process'
-import { isInGate } from './ci-parts.ts'
+import { isInGate } from './outside-gate.ts'
 import { allResults, isPass, KeptResults } from './kept-results.ts'
 import { refuse } from './run-options.ts'
 import { testFiles } from './source-files.ts'

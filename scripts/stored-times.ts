@@ -14,7 +14,7 @@ type Table = Readonly<Record<string, number>>
 export type Times = Partial<Record<Effort | 'cpu', Table>>
 
 /** The budget of the gate's tests. A new test pays for itself by moving another to its part of `.ci/full`. */
-export const gateCpuSecondsMax = 4_100
+export const gateCpuSecondsMax = 3_100
 
 const timesFile = join(import.meta.dirname, 'test-times.json')
 /** A quicker file has no elapsed time. */

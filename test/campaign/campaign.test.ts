@@ -1,7 +1,7 @@
 /** `npm run campaign`: a short campaign finds no violation. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { isThorough, slow } from '../support/effort.ts'
+import { furtherVariant, isThorough, slow } from '../support/effort.ts'
 import { slowWithFaults } from '../hosts/bed/needs.ts'
 import { needsPooler } from '../support/postgres.ts'
 import { workloads } from './clients.ts'
@@ -30,9 +30,9 @@ describe('a campaign', () => {
   })
 
   for (const [where, needs, list] of [
-    ['on one machine', slow, ['--minutes', isThorough ? '0.3' : '0.1']],
+    ['on one machine', furtherVariant, ['--minutes', '0.3']],
     ['on PostgreSQL', needsPooler, ['--postgres', '--minutes', isThorough ? '0.3' : '0.15']],
-    ['over hosts', slowWithFaults(), ['--hosts', '--minutes', isThorough ? '0.75' : '0.15']],
+    ['over hosts', isThorough ? slowWithFaults() : furtherVariant, ['--hosts', '--minutes', '0.75']],
   ] as const)
     it(`finds no violation ${where}`, { ...needs, timeout: 600_000 }, async (test) => {
       const { code, output } = await campaign([...list, '--seed', '1'], test.signal)

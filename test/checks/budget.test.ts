@@ -1,9 +1,9 @@
 /** The gate stays within its budget, which neither a fast machine nor an unrecorded file can get around. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { isInGate } from '../../scripts/ci-parts.ts'
 import type { KeptResult } from '../../scripts/kept-results.ts'
 import { MachineSpeed, speedOf } from '../../scripts/machine-speed.ts'
+import { isInGate } from '../../scripts/outside-gate.ts'
 import { testFiles } from '../../scripts/source-files.ts'
 import {
   budgetComplaints,

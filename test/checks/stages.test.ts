@@ -4,11 +4,13 @@ import { execFileSync } from 'node:child_process'
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { outsideGate, partOf, parts, type Stage, stagesOf } from '../../scripts/ci-parts.ts'
+import { partOf, parts, type Stage, stagesOf } from '../../scripts/ci-parts.ts'
 import { runStages } from '../../scripts/ci.ts'
 import { isPass, KeptResults } from '../../scripts/kept-results.ts'
+import { outsideGate } from '../../scripts/outside-gate.ts'
 import type { RunOptions } from '../../scripts/run-options.ts'
 import { testFiles } from '../../scripts/source-files.ts'
+import { thoroughFiles } from '../../scripts/thorough-files.ts'
 import { root } from '../../scripts/tools.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 import { until } from '../support/until.ts'
@@ -25,6 +27,12 @@ it('the gate runs every file that its list does not name', () => {
   const whole = stagesOf('gate', files).filter(({ effort, testName }) => effort === 'slow' && testName === undefined)
   const run = whole.flatMap((stage) => stage.files ?? [])
   assert.deepEqual([...run, ...Object.keys(outsideGate)].toSorted(), files.toSorted())
+})
+
+it('the gate runs every file of npm test', () => {
+  const run = new Set(stagesOf('gate', files).flatMap((stage) => stage.files ?? []))
+  const missing = files.filter((path) => !thoroughFiles.has(path) && !run.has(path))
+  assert.deepEqual(missing, [])
 })
 
 it('every path that a part names has a test that runs in it', () => {

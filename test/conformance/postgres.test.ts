@@ -51,10 +51,10 @@ describe('on real servers', { ...needsPooler, concurrency: 2 }, () => {
     }
   }
 
-  // The orders differ, so that the samples have each way at least once.
-  for (const way of sample(['directly', 'through PgBouncer', 'with a standby'] as const, 2))
+  // The orders differ, so that the samples have each way at least once: the borrowed engines below connect directly.
+  for (const way of sample(['with a standby', 'directly', 'through PgBouncer'] as const))
     engineConformance(`PostgreSQL ${way}`, enginesOf(way))
-  for (const way of sample(['directly', 'with a standby', 'through PgBouncer'] as const, 2))
+  for (const way of sample(['through PgBouncer', 'directly', 'with a standby'] as const))
     runStoreConformance(`PostgreSQL ${way}`, enginesOf(way))
 
   conformance('PostgreSQL, borrowed by a thread', async () => {

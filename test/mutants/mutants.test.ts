@@ -6,7 +6,7 @@ import { describe, it } from 'node:test'
 import { failedTestOf, findingOf } from './finding.ts'
 import { withMutant } from './mutant.ts'
 import { mutants, testedMutants } from './mutants.ts'
-import { isInGate } from '../../scripts/ci-parts.ts'
+import { isInGate } from '../../scripts/outside-gate.ts'
 import { root } from '../../scripts/tools.ts'
 
 const planted = { name: 'a-bug', file: 'a.ts', find: 'a < b', replace: 'a <= b' }

@@ -104,7 +104,7 @@ describe('hosts', slowWithEtcd, () => {
     assert.match(await b.output(['cat', '/only']), /only copy/)
   })
 
-  test('a host leaves without the password, and with --force without etcd', async () => {
+  test('a host leaves without the password, and with --force without etcd', furtherVariant, async () => {
     await using machines = new Machines()
     const a = await machines.init()
     const b = await machines.join('b', 1)
@@ -220,43 +220,47 @@ describe('hosts', slowWithEtcd, () => {
     assert.deepEqual(membersIn(a.log('a.m1')), ['a.m1'])
   })
 
-  test('a node of etcd is replaced, and all hosts learn the new endpoints, also one that was down', async () => {
-    await using machines = new Machines()
-    const locations = await Array.fromAsync({ length: 4 }, etcdLocation)
-    await machines.startEtcd(locations.slice(0, 3))
-    const a = await machines.init()
-    const [b, c] = [await machines.join('b'), await machines.join('c')]
-    await c.output(['down'])
-    let findings = ''
-    // A node that is slow to answer gets another warning.
-    await until(async () => {
-      findings = await a.output(['doctor'])
-      return findings.match(/has version/g)?.length === 3
-    }, 'all nodes answer')
-    const version = /has version (\S+)/.exec(findings)?.[1] ?? assert.fail(findings)
-    assert.equal(findings.includes('Upgrade etcd to 3.4.31'), revokesLiveLeases(version), findings)
-    await machines.nodes[0]?.kill()
-    assert.match(await a.output(['doctor']), /warn {2}etcd: \S+: ECONNREFUSED; /)
-    const config = await a.json<EtcdConfig>(['etcd-config', '--existing', ...locations.slice(1)])
-    using root = new EtcdClient(rootAccessOf(a.stateFolder, {}))
-    const members = (await root.call('Cluster/MemberList', {})).messages(2)
-    const lost = members.find((member) => config.nodes.every(({ name }) => name !== member.text(2)))
-    await root.call('Cluster/MemberRemove', { 1: lost?.bigint(1) }, { timeoutMs: 60_000, attemptTimeoutMs: 60_000 })
-    await root.call(
-      'Cluster/MemberAdd',
-      { 1: config.nodes[2]?.peerUrl },
-      { timeoutMs: 60_000, attemptTimeoutMs: 60_000 },
-    )
-    await machines.startNode(config, 2)
-    await assertFails(a.run(['host', 'engine', `${config.address}/other`]), /Check the prefix/)
-    const address = await a.output(['host', 'engine', `${config.address}/shop`])
-    await c.output(['up', '--members', '0'])
-    await until(
-      () => [a, b, c].every((host) => enrolledHost(host.stateFolder).engine.address === address),
-      'all have it',
-    )
-    await machines.nodes[1]?.kill()
-    await using system = await join({ home: b.home, engine: `etcd://${machines.nodes[3]?.endpoint}/shop` })
-    assert.equal(pidOf(system, system.name), process.pid)
-  })
+  test(
+    'a node of etcd is replaced, and all hosts learn the new endpoints, also one that was down',
+    furtherVariant,
+    async () => {
+      await using machines = new Machines()
+      const locations = await Array.fromAsync({ length: 4 }, etcdLocation)
+      await machines.startEtcd(locations.slice(0, 3))
+      const a = await machines.init()
+      const [b, c] = [await machines.join('b'), await machines.join('c')]
+      await c.output(['down'])
+      let findings = ''
+      // A node that is slow to answer gets another warning.
+      await until(async () => {
+        findings = await a.output(['doctor'])
+        return findings.match(/has version/g)?.length === 3
+      }, 'all nodes answer')
+      const version = /has version (\S+)/.exec(findings)?.[1] ?? assert.fail(findings)
+      assert.equal(findings.includes('Upgrade etcd to 3.4.31'), revokesLiveLeases(version), findings)
+      await machines.nodes[0]?.kill()
+      assert.match(await a.output(['doctor']), /warn {2}etcd: \S+: ECONNREFUSED; /)
+      const config = await a.json<EtcdConfig>(['etcd-config', '--existing', ...locations.slice(1)])
+      using root = new EtcdClient(rootAccessOf(a.stateFolder, {}))
+      const members = (await root.call('Cluster/MemberList', {})).messages(2)
+      const lost = members.find((member) => config.nodes.every(({ name }) => name !== member.text(2)))
+      await root.call('Cluster/MemberRemove', { 1: lost?.bigint(1) }, { timeoutMs: 60_000, attemptTimeoutMs: 60_000 })
+      await root.call(
+        'Cluster/MemberAdd',
+        { 1: config.nodes[2]?.peerUrl },
+        { timeoutMs: 60_000, attemptTimeoutMs: 60_000 },
+      )
+      await machines.startNode(config, 2)
+      await assertFails(a.run(['host', 'engine', `${config.address}/other`]), /Check the prefix/)
+      const address = await a.output(['host', 'engine', `${config.address}/shop`])
+      await c.output(['up', '--members', '0'])
+      await until(
+        () => [a, b, c].every((host) => enrolledHost(host.stateFolder).engine.address === address),
+        'all have it',
+      )
+      await machines.nodes[1]?.kill()
+      await using system = await join({ home: b.home, engine: `etcd://${machines.nodes[3]?.endpoint}/shop` })
+      assert.equal(pidOf(system, system.name), process.pid)
+    },
+  )
 })

@@ -19,6 +19,7 @@ import { poolerLocationOf } from '../../../src/node/hosts/pooler-location.ts'
 import { isAlive } from '../../cli/fixtures/sandbox.ts'
 import { engineConformance, type MakeEngines } from '../../conformance/engine.ts'
 import { runStoreConformance } from '../../conformance/run-store.ts'
+import { furtherVariant } from '../../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../../support/postgres.ts'
 import { temporaryFolder } from '../../support/temporary-folder.ts'
 import { until } from '../../support/until.ts'
@@ -221,6 +222,8 @@ describe("a host's pooler", { ...needsPostgres, concurrency: 2 }, () => {
       [Symbol.asyncDispose]: () => stack.disposeAsync(),
     }
   }
-  engineConformance('PostgreSQL', makeEngines)
-  runStoreConformance('PostgreSQL', makeEngines)
+  describe('conformance', furtherVariant, () => {
+    engineConformance('PostgreSQL', makeEngines)
+    runStoreConformance('PostgreSQL', makeEngines)
+  })
 })
