@@ -25,7 +25,8 @@ import { objectIn } from '../../src/services/naming/file-objects.ts'
 import { stagedPages } from '../../src/store/staged-rows.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { readyJob } from '../engines/fixtures/ready-job.ts'
-import { slow } from '../support/effort.ts'
+import { canMount, smallDisk } from '../engines/small-disk.ts'
+import { onlyIf, slow } from '../support/effort.ts'
 import { PostgresProxy } from '../support/postgres-proxy.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
@@ -221,6 +222,29 @@ it('an interrupted conversion keeps the system closed, and is finished by the ne
     assert.deepEqual(await system.runs.get(key).result(), large(key))
   }
 })
+
+it(
+  'a conversion that the disk has no room for changes nothing',
+  onlyIf(canMount(), 'where root can mount'),
+  async () => {
+    using disk = smallDisk(32)
+    await using sandbox = new Sandbox(() => `${disk.path}/home`)
+    const values = Array.from({ length: 150 }, () => randomBytes(30_000).toString('hex'))
+    {
+      await using clear = await join({ home: sandbox.home })
+      for (const [index, value] of values.entries())
+        await clear
+          .open(jobs)
+          .echo.with({ key: `${index}` })
+          .start(value)
+    }
+    const { code, stderr } = await encrypt(sandbox, { CARDUMEN_ENCRYPTION_KEY: newKey() })
+    assert.equal(code, 1)
+    assert.match(stderr, /disk-full.*The conversion needs \d+ MiB of free space/)
+    await using stillClear = await join({ home: sandbox.home })
+    assert.deepEqual((await stillClear.runs.get('0').describe()).input, [values[0]])
+  },
+)
 
 it('a damaged value sets its run aside, and the run continues when the bytes are back', async () => {
   await using sandbox = new Sandbox()
