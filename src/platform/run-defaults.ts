@@ -16,7 +16,7 @@ import { checkedRetention, type Retention, type RetentionByOutcome } from './run
 /** The options of a start that a work may declare. */
 export interface RunDefaults
   extends Pick<JobOptions, 'attempts' | 'backoff' | 'attemptTimeoutMs' | 'crashes' | 'priority' | 'tags'> {
-  /** The path of the queue in which the runs wait. */
+  /** The name or the path of the queue in which the runs wait. */
   readonly queue?: string | undefined
   readonly deadlineMs?: Duration | undefined
   readonly retentionMs?: Duration | RetentionByOutcome | undefined

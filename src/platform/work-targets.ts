@@ -37,6 +37,14 @@ export function defaultsIn(work: object, functionName: string): Defaults | undef
   return workTargetOf(Reflect.get(work, functionName))?.defaults
 }
 
+/** @param event - such as "emit was called". */
+export function outsideOfRun(event: string): CardumenError {
+  return new CardumenError(
+    'not-durable',
+    `${event} outside of a durable run: call the function with start, as in system.open(work).fn.start(…) or system.import(module).fn.start(…). In a test, use testRun(work.fn, […]) of cardumen/testing.`,
+  )
+}
+
 /** The error for an attempt to start a function that belongs to no system. */
 export function notStartable(value: unknown): CardumenError {
   const target = workTargetOf(value)

@@ -8,6 +8,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkFlag, checkNumber, checkOptionalNumber, checkOptionNames } from '../base/option-checks.ts'
 import type { Clock } from '../platform/clock.ts'
+import { queuePathOf } from '../platform/queue-names.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import { clientWithSpans, handlersWithSpans } from '../kernel/calls/call-spans.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
@@ -96,6 +97,7 @@ import type {
   Topic,
   TopicMessage,
 } from './coordination/topics/interface.ts'
+import { isWorkList, serveEach } from './work-lists.ts'
 import type { WorkOff } from './work-off.ts'
 import { beginHold, checkWrite } from './durable/replay/step.ts'
 
@@ -288,10 +290,11 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Executes runs of a work in this process, on this thread, whichever member has started them.
+   * Executes runs of a work in this process, on this thread, whichever member has started them. In a list, each work has
+   * the options to itself, and the result stands for all.
    * @throws CardumenError `closed`, `option-invalid`, and what the engine throws.
    */
-  serve(work: Work, options?: ServeWorkOptions): Promise<ServedWork>
+  serve(work: Work | readonly Work[], options?: ServeWorkOptions): Promise<ServedWork>
   /**
    * Serves a service from this process, under a name if one is given. A service with `state` has no name: this member
    * becomes one of the owners of its durable objects.
@@ -304,23 +307,22 @@ export class System implements AsyncDisposable {
     options?: IfState<Schema, ObjectServeOptions, ServeOptions>,
   ): Promise<IfState<Schema, ServedObjects, Served>>
   async serve(
-    service: Service | Work,
+    service: Service | Work | readonly Work[],
     handlers?: object,
     options?: ServeOptions & ObjectServeOptions,
   ): Promise<ServedObjects> {
-    if (isWork(service) || hasState(service)) {
-      const serving = `${this.#member.address}.${++this.#servingCount}`
-      const objects = await (isWork(service)
-        ? this.#memberships.keep(
-            `the work ${service[workKey].name}`,
-            (wiring) => wiring.serveWork(service, handlers, serving),
-            (wiring, { concurrency }) => wiring.serveWork(service, { ...handlers, concurrency }, serving),
-          )
-        : this.#memberships.keep(`the objects of ${service.name}`, (wiring) =>
-            wiring.objects.serve(service, handlers as object, options),
-          ))
-      if (isWork(service)) this.#machine.onServed?.(service)
-      if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(isWork(service) ? undefined : service)
+    if (isWorkList(service) || isWork(service)) {
+      const serve = (work: Work): Promise<ServedWork> => this.#serveWork(work, handlers)
+      const served = await (isWorkList(service) ? serveEach(service, serve) : serve(service))
+      if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(undefined)
+      return served
+    }
+    checkService('serve', service, 'a work, a list of works or a service, as in system.serve([shop, mails])')
+    if (hasState(service)) {
+      const objects = await this.#memberships.keep(`the objects of ${service.name}`, (wiring) =>
+        wiring.objects.serve(service, handlers as object, options),
+      )
+      if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(service)
       return objects
     }
     if (options !== undefined) checkOptionNames('serve', options as ServeOptions, serveOptionNames)
@@ -366,6 +368,17 @@ export class System implements AsyncDisposable {
     } finally {
       this.#workOff = undefined
     }
+  }
+
+  async #serveWork(work: Work, options: ServeWorkOptions | undefined): Promise<ServedWork> {
+    const serving = `${this.#member.address}.${++this.#servingCount}`
+    const served = await this.#memberships.keep(
+      `the work ${work[workKey].name}`,
+      (wiring) => wiring.serveWork(work, options, serving),
+      (wiring, { concurrency }) => wiring.serveWork(work, { ...options, concurrency }, serving),
+    )
+    this.#machine.onServed?.(work)
+    return served
   }
 
   /** Serves the service again after each rejoin, until it is closed or has moved away. */
@@ -457,6 +470,7 @@ export class System implements AsyncDisposable {
   open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops>
   open(service: Service | Work, ...given: readonly [target?: string | Capability]): object {
     if (isWork(service)) return this.#wiring.openWork(service)
+    checkService('open', service, 'one work or service, as in system.open(defineWork("shop"))')
     // An explicit `undefined`, such as a missing capability, must not fall back to the service's name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
     const { tracer } = this.#member
@@ -621,12 +635,13 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * A queue for durable runs, named by a path or by its capability. A path is created at first use. `options` change
-   * the limits that they name for the whole system, and `null` removes one. `serve`, `workOff` and `close` wait until they are stored.
+   * A queue for durable runs, by its path or its capability. The name `mails` stands for `/queues/mails`. A path is created at
+   * first use. `options` change the limits that they name for the whole system, and `null` removes one.
+   * `serve`, `workOff` and `close` wait until they are stored.
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   queue(target: string | Capability, options?: QueueOptions): Queue {
-    return gated(this.#gate, this.#wiring.queues.open(target, options), methodsOf.queue)
+    return gated(this.#gate, this.#wiring.queues.open(queuePathOf(target), options), methodsOf.queue)
   }
 
   /**
@@ -1047,4 +1062,8 @@ function forwardingClient(service: Service, gate: MemberGate, current: () => Cal
 
 function isServedOnDemand(capability: Capability): boolean {
   return mayBeResource(capability) || mayBeFile(capability)
+}
+
+function checkService(method: string, value: Service | undefined, expected: string): void {
+  if (value?.operations === undefined) throw invalidOption(`The first argument of ${method}`, 'not valid', expected)
 }

@@ -1,7 +1,7 @@
 /** Functions by name, in a simulated world: `m1` and `m3` may serve them, and `m2` starts them. */
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
-import { CardumenError, defineService, defineWork, step, type System } from 'cardumen'
+import { CardumenError, defineService, defineWork, emit, step, type System } from 'cardumen'
 import { simulate, type World } from 'cardumen/simulate'
 import { testRun } from 'cardumen/testing'
 import { z } from 'zod'
@@ -221,6 +221,98 @@ describe('a work', () => {
     await served.close({ timeoutMs: 2_000 })
     for (const run of runs) await run.result({ timeoutMs: 5_000 })
     assert.deepEqual(log.slice(2), ['1000 second m2', '60000 first m2', '60000 second m2'])
+  })
+
+  play('is served in a list, with one handle for all of it', async (_, system) => {
+    const [mails, shop] = [defineWork('mails', { send: () => 'sent' }), defineWork('shop', { ship: () => 'shipped' })]
+    const { send } = system.open(mails)
+    const { ship } = system.open(shop)
+    const assertUnserved = async (): Promise<void> => {
+      for (const each of [send, ship]) await assert.rejects(each.with({ timeoutMs: 5_000 })(), { code: 'timed-out' })
+    }
+    const limits = { concurrency: -1 }
+    const unfit = defineWork('unfit', { run: () => 0 }, { defaults: { queue: 'unfit', limits } })
+    for (const list of [[], [mails, undefined], [mails, [shop]], [mails, defineWork('shop')], [mails, shop, unfit]])
+      await assert.rejects(system.serve(list as never), { code: 'option-invalid' })
+    await assertUnserved()
+    const served = await system.serve([mails, shop], { concurrency: 2 })
+    assert.deepEqual([await send(), await ship(), served.concurrency], ['sent', 'shipped', 2])
+    await served.setConcurrency(3)
+    assert.equal(served.concurrency, 3)
+    await served.close()
+    await assertUnserved()
+  })
+
+  play('takes the name of a queue for its path in /queues, on every route', async (_, system) => {
+    const functions = {
+      plain: (): void => undefined,
+      declared: (): void => undefined,
+      parent: (): Promise<void> => step.with({ queue: 'mails' }).call('child', functions.plain),
+    }
+    const declared = { queue: 'mails', limits: { concurrency: 3 } }
+    const work = defineWork('mails', functions, { defaults: { functions: { declared } } })
+    await system.serve(work, { queues: ['mails'] })
+    const [known, named] = [system.open(work), system.open(defineWork<typeof functions>('mails'))]
+    const queue = system.queue('mails', { perGroup: 2 })
+    const plain = known.plain.with({ queue: 'mails' })
+    await Promise.all([plain(), plain.with({ queue })(), known.declared(), named.declared(), known.parent()])
+    await (await (await system.schedule('/schedules/daily', '0 3 * * *', plain)).runNow()).result()
+    const described = await system.queue('/queues/mails').describe({ countDone: true })
+    assert.partialDeepStrictEqual(described, { concurrency: 3, perGroup: 2, done: 6 })
+    assert.equal((await Array.fromAsync(system.runs.list({ queue: 'mails' }))).length, 6)
+    const twice = { functions: { declared, plain: { ...declared, queue: '/queues/mails' } } }
+    assert.throws(() => defineWork('mails', functions, { defaults: twice }), /given twice/)
+  })
+
+  play('names the cause of a failure, and of an attempt that another follows', async (world, system) => {
+    const [declined, closed] = [new Error('card declined, password=hunter2'), new Error('closed')]
+    const errors = [
+      new Error('No charge', { cause: declined }),
+      new Error(`Failed query: ${'select '.repeat(100)}`, { cause: declined }),
+      new AggregateError([new Error('No charge', { cause: declined })], 'All failed'),
+      new SuppressedError(closed, new AggregateError([declined]), 'Suppressed'),
+    ]
+    const backoff = { initialMs: 60_000 }
+    const pay = (at: number) => step('charge', () => Promise.reject(errors[at]), { attempts: 2, backoff })
+    const work = defineWork('shop', { pay, order: (at: number): Promise<void> => step.call('pay', pay, at) })
+    await system.serve(work)
+    for (const at of errors.keys()) {
+      const run = await system.open(work).order.start(at)
+      const child = system.runs.get(`${run.key}/pay`)
+      await world.sleep(1_000)
+      const texts = [(await child.describe()).retrying?.failure, await run.result().then(String, String)]
+      for (const text of [...texts, (await run.describe()).failure, (await child.describe()).failure]) {
+        assert.equal(text?.match(/card declined/g)?.length, 1, text)
+        assert.doesNotMatch(text, /hunter2/)
+      }
+    }
+    assert.equal((await Array.fromAsync(system.runs.list({ error: 'card declined' }))).length, 2 * errors.length)
+  })
+
+  play('says that a function is unknown, without blaming the steps of its run', async (world, system) => {
+    await system.serve(defineWork('mails', { welcome: () => 'sent' }))
+    const run = await system.open(defineWork<{ welcom(): string }>('mails')).welcom.start()
+    await world.sleep(5_000)
+    assert.match(
+      (await run.describe()).problem ?? '',
+      /^The run waits, because no live code has its function\..*welcom/,
+    )
+  })
+
+  it('runs a job inline when it is called, and names calls that work if it needs a run', async () => {
+    const needs = {
+      step: () => step('charge', () => 1),
+      run: () => step.run,
+      now: () => step.now(),
+      signal: () => step.signal,
+      emit: () => emit(1),
+    }
+    assert.equal(defineWork('shop', { job: () => 1 }).job(), 1)
+    for (const call of Object.values(defineWork('shop', needs)))
+      await assert.rejects(Promise.try<unknown, []>(call), {
+        code: 'not-durable',
+        message: /system\.open\(work\)\.fn\.start\(…\).*testRun\(work\.fn, \[…\]\)/,
+      })
   })
 
   play('refuses bad input, and says what to do', async (_, system) => {

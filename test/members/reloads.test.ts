@@ -64,6 +64,14 @@ it('the next run uses the definition that was served or first opened last', slow
   assert.equal(served.concurrency, 3)
 })
 
+it('a reload replaces the works of a list', async (test) => {
+  const evaluate = devServer(test)
+  const [[first], [second], old] = [await evaluate(), await evaluate(), ordersOf('old')]
+  await first.serve([old])
+  await using _served = await second.serve([ordersOf('served')])
+  assert.equal(await first.open(ordersOf('opened')).order(), 'opened')
+})
+
 it('a reload replaces a service, a leader and a subscriber', async (test) => {
   const evaluate = devServer(test)
   const Version = defineService('version', { get: { input: z.void(), output: z.string() } })

@@ -173,7 +173,7 @@ const kinds = {
   'runs-stuck': [
     'error',
     (facts) => `Stuck: ${many(facts, 'run')} of ${facts.subject}`,
-    'A run that waits for code continues as soon as you deploy code that matches its recorded steps. After any other cause, retry or cancel them.',
+    'A run that waits for code continues as soon as you deploy code that fits it. After any other cause, retry or cancel them.',
   ],
   'programs-stuck': [
     'warning',

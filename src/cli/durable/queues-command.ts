@@ -6,6 +6,7 @@ import { counted } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
 import { chunksFrom } from '../../base/chunks.ts'
 import { oneLine } from '../../base/safe-text.ts'
+import { queuePathOf } from '../../platform/queue-names.ts'
 import type { EmptiedJob } from '../../services/durable/queues/client.ts'
 import type { EndedJob, FailedJob, QueueDescription } from '../../services/durable/run-types.ts'
 import type { System } from '../../services/system.ts'
@@ -54,7 +55,7 @@ export const queuesCommand = defineCommand({
   description:
     'Lists the queues with their numbers of jobs, or shows or changes one.\nA job is a run: "cardumen work runs KEY" shows, retries or cancels a single one.',
   inputs: [
-    argument('[path]', 'the path of one queue'),
+    argument('[path]', 'the name or the path of one queue'),
     option('--pause', 'start no more jobs; running ones continue'),
     option('--for <time>', 'with --pause: resume after this long, such as 30s or 2h', milliseconds),
     option('--resume', 'start jobs again'),
@@ -85,7 +86,8 @@ export const queuesCommand = defineCommand({
     ['cardumen work queues /queues/mails --pause --for 10m', 'start no jobs for ten minutes'],
   ],
   exitCodes: '0 done, 1 there is no such queue, 2 wrong usage, 3 there is no system.',
-  async run(options, path: string | undefined) {
+  async run(options, given: string | undefined) {
+    const path = queuePathOf(given)
     const action = chosenAction(options, actions, path === undefined && 'the path of a queue')
     const isJson = options.json === true
     if (options.for !== undefined && action !== 'pause') throw usageError('--for needs --pause.')

@@ -6,11 +6,11 @@
  */
 import { subscribe } from 'node:diagnostics_channel'
 import { format, inspect, type InspectOptions } from 'node:util'
-import { CardumenError } from '../../base/cardumen-error.ts'
 import { isTooLarge } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
 import { currentJob } from '../../os/workers/current-job.ts'
 import type { LogLevel, RunOutput } from '../../platform/run-output.ts'
+import { outsideOfRun } from '../../platform/work-targets.ts'
 import { runOf, sharedByCopies, stepScopeKey } from '../../services/durable/replay/step.ts'
 
 const levels: readonly LogLevel[] = ['debug', 'log', 'info', 'warn', 'error']
@@ -35,8 +35,7 @@ interface Source {
  */
 export function emit(value: unknown): void {
   const source = currentSource()
-  if (source === undefined)
-    throw new CardumenError('not-durable', 'emit was called outside of a durable run: call the function with start.')
+  if (source === undefined) throw outsideOfRun('emit was called')
   source.output.emit(value, source.body)
 }
 

@@ -23,6 +23,7 @@ import {
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { QuickStorage, SavedContext } from '../../os/async-scope.ts'
 import { within } from '../../platform/tracer.ts'
+import { outsideOfRun } from '../../platform/work-targets.ts'
 import { activityHost } from './run-activities.ts'
 import { log } from './emit-and-log.ts'
 import { interceptRejections } from './run-rejections.ts'
@@ -87,7 +88,7 @@ step.with = (options: ChildOptions & UndoOption<never>): Pick<Step, 'call' | 'st
 function currentStep(subject: string): Step {
   const current = scope.getStore()
   if (current !== undefined) return typeof current === 'object' ? current.step : current
-  throw new CardumenError('not-durable', `${subject} was read outside of a durable run: call the function with start.`)
+  throw outsideOfRun(`${subject} was read`)
 }
 
 function currentPlace(): Step['within'] {
@@ -100,17 +101,16 @@ function currentSignal(): Signal {
   const current = scope.getStore()
   const signal = typeof current === 'object' ? current.context.signal : current?.signal
   if (signal !== undefined) return signal
-  throw new CardumenError('not-durable', 'step.signal was read outside of a durable run: call the function with start.')
+  throw outsideOfRun('step.signal was read')
 }
 
 function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promise<Result> {
   const current = scope.getStore()
   if (typeof current === 'function') return ask(current)
-  const problem =
-    current === undefined
-      ? 'outside of a durable run: call the function with start, as in module.function.start(…)'
-      : `inside the body of step "${current.name}": steps cannot be nested, so move it out`
-  return Promise.reject(new CardumenError('not-durable', `The step "${textOf(name)}" was reached ${problem}.`))
+  const event = `The step "${textOf(name)}" was reached`
+  if (current === undefined) return Promise.reject(outsideOfRun(event))
+  const message = `${event} inside the body of step "${current.name}": steps cannot be nested, so move it out.`
+  return Promise.reject(new CardumenError('not-durable', message))
 }
 
 /** The body begins in a later turn, but sees the asynchronous context of the code that asked for it. */

@@ -18,6 +18,7 @@ import {
 } from '../../services/durable/work/interface.ts'
 import { borrowed } from '../../services/lent-system.ts'
 import type { System } from '../../services/system.ts'
+import { isWorkList, serveEach } from '../../services/work-lists.ts'
 
 type Server = Pick<ServedWork, 'close'>
 
@@ -57,10 +58,12 @@ export class SharedMember {
     return viewOf(() => loan, {
       close,
       [Symbol.asyncDispose]: () => close(),
-      serve: ((served: Work | Service, second?: object, options?: ServeOptions) =>
-        isWork(served)
+      serve: ((served: Work | readonly Work[] | Service, second?: object, options?: ServeOptions) => {
+        if (isWorkList(served)) return serveEach(served, (work) => this.#serveWork(loan, work, second))
+        return isWork(served)
           ? this.#serveWork(loan, served, second)
-          : this.#serveService(loan, served, second, options)) as System['serve'],
+          : this.#serveService(loan, served, second, options)
+      }) as System['serve'],
       open: ((opened: Work | Service, ...target: []) =>
         isWork(opened) ? this.#openWork(opened) : loan.open(opened, ...target)) as System['open'],
       workOff: (options) => this.#system.workOff(options),

@@ -23,12 +23,12 @@ export interface RunCallOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** A queue, or its path. */
+/** A queue, its path, or a name such as `mails`, which stands for `/queues/mails`. */
 export type QueueTarget = Queue | string
 
 /** The options of a durable run, which `with` sets before `start`. */
 export interface StartOptions extends JobOptions {
-  /** The run waits in this queue, from `system.queue` or named by its path, and begins within its limits. */
+  /** The run waits in this queue, from `system.queue` or given by its name or path, and begins within its limits. */
   readonly queue?: QueueTarget | undefined
   /**
    * Names the run in the whole system: any text that is not empty. A long or unusual one is stored under a derived key,
@@ -459,7 +459,7 @@ export interface RunFilter extends RunCallOptions {
   readonly tag?: string | undefined
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
-  /** The path of a queue, as `cardumen work queues` lists it. */
+  /** The name of a queue, or its path as `cardumen work queues` lists it. */
   readonly queue?: string | undefined
   /** Only runs that this release has worked on, or that are pinned to it. */
   readonly release?: string | undefined

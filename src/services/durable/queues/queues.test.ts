@@ -335,7 +335,7 @@ describe('a queue', () => {
       ]
       for (const limits of wrong)
         assert.throws(() => system.queue(path, limits as QueueOptions), { code: 'option-invalid' })
-      assert.throws(() => system.queue('mails'), { code: 'option-invalid' })
+      assert.throws(() => system.queue('queues/mails'), { code: 'option-invalid' })
       await assert.rejects(add('a', { queue: {} as Queue }), { code: 'option-invalid' })
       await system.leader('/leaders/a')
       await assert.rejects(add('a', { queue: system.queue('/leaders/a', {}) }), { code: 'wrong-kind' })

@@ -20,6 +20,7 @@ import {
   timeOf,
 } from '../../../platform/job-options.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
+import { checkQueueText, withQueuePath } from '../../../platform/queue-names.ts'
 import { keyOfText } from '../../../platform/run-keys.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import { transactOf } from '../../../platform/sql-libraries.ts'
@@ -547,14 +548,18 @@ function settingsOf(
   const { queue, onConflict = defaults === 'unknown' ? undefined : defaults?.onConflict } = options
   checkOnConflict(onConflict, invalid)
   const call = { input, takesKey: options.key === undefined }
-  const { settings, retention, deadlineMs, key = options.key } = resolveRun(options, defaults, call, invalid)
+  const {
+    settings,
+    retention,
+    deadlineMs,
+    key = options.key,
+  } = resolveRun(withQueuePath(options), defaults, call, invalid)
   if (deadlineMs !== Infinity) checkDelay('deadlineMs', deadlineMs, invalid)
   if (key !== undefined && options.undo !== undefined)
     throw invalid('key', key, 'left out if the call has an undo, since other calls with that key share the result')
   if (key === undefined && options.onConflict !== undefined)
     throw invalid('onConflict', onConflict, 'given with a key, or for an imported function that declares one')
-  if (queue !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
-    throw invalid('queue', queue, 'a path, such as "/queues/mails"')
+  if (queue !== undefined) checkQueueText(queue, invalid)
   return {
     settings,
     undo: undoRequestsOf(name, options, ofUndo),

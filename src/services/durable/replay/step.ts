@@ -122,7 +122,7 @@ export interface ChildOptions extends JobOptions {
   readonly onConflict?: 'fail' | 'use-existing' | undefined
   /** The child is cancelled this long after its start, and fails with `timed-out`. Default Infinity. */
   readonly deadlineMs?: Duration | undefined
-  /** The path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
+  /** The name or the path of the queue. If the member that executes the run may not use it, the run stops until it is retried. */
   readonly queue?: string | undefined
   /** How long the child is kept after its end. Default: the parent's retention. */
   readonly retentionMs?: Duration | RetentionByOutcome | undefined

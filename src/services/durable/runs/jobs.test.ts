@@ -143,7 +143,7 @@ describe('starting jobs', () => {
         [{ attempts: 0 }, /attempts/],
         [{ backoff: { initial: 1 } }, /"initial"/],
         [{ delay: 1 }, /"delay"/],
-        [{ queue: 'mails' }, /queue/],
+        [{ queue: 'queues/mails' }, /queue/],
         [{ queue: null }, /queue/],
       ]
       for (const [options, message] of cases)

@@ -4,6 +4,7 @@ import type { Refusal } from '../../../base/option-checks.ts'
 import { type Duration, millisecondsOf } from '../../../base/temporal.ts'
 import { checkPatterns } from '../../../platform/argument-paths.ts'
 import { checkDelay, checkOptions, jobSettingsOf, retriesOf } from '../../../platform/job-options.ts'
+import { checkQueueText, queuePathOf, withQueuePath } from '../../../platform/queue-names.ts'
 import {
   checkOnConflict,
   declaredNames,
@@ -91,7 +92,7 @@ export function defaultsByFunction(
 
 export function limitedQueuesOf(declared: WorkDefaults = {}): (readonly [path: string, limits: QueueOptions])[] {
   return [declared, ...Object.values(declared.functions ?? {})].flatMap(({ queue, limits } = {}) =>
-    queue === undefined || limits === undefined ? [] : [[queue, limits] as const],
+    queue === undefined || limits === undefined ? [] : [[queuePathOf(queue), limits] as const],
   )
 }
 
@@ -118,7 +119,7 @@ function handlersIn(
 
 function merged(shared: FunctionDefaults, own: FunctionDefaults = {}, invalid: Refusal): Defaults {
   checkLevel(own, invalid)
-  const { limits: _limits, steps: _steps, ...run } = withDefaults(shared, own)
+  const { limits: _limits, steps: _steps, ...run } = withQueuePath(withDefaults(shared, own))
   const steps = withDefaults(shared.steps, own.steps ?? {})
   const { deadlineMs = Infinity } = run
   const { timeoutMs = Infinity } = steps
@@ -145,8 +146,7 @@ function checkLevel(level: FunctionDefaults, invalid: Refusal): void {
   const { queue, limits, steps = {} } = level
   checkOnConflict(level.onConflict, invalid)
   checkObject('steps', steps, ['attempts', 'backoff', 'timeoutMs'], invalid)
-  if ((queue ?? limits) !== undefined && !(typeof queue === 'string' && queue.startsWith('/')))
-    throw invalid('queue', queue, 'a path, such as "/queues/mails"')
+  if ((queue ?? limits) !== undefined) checkQueueText(queue, invalid)
 }
 
 function checkObject(subject: string, value: unknown, names: readonly string[], invalid: Refusal): void {

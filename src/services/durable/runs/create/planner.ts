@@ -4,6 +4,7 @@ import { excerptOf } from '../../../../base/excerpt.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkOneOf, guessFor, unknownOptionIn, warnOnce } from '../../../../base/option-checks.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
+import { withQueuePath } from '../../../../platform/queue-names.ts'
 import { conflictChoices, resolveRun } from '../../../../platform/run-defaults.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { type Retention, retentionMsDefault } from '../../../../platform/run-retention.ts'
@@ -165,7 +166,7 @@ export class Planner {
     if (options.onConflict !== undefined) checkOneOf('onConflict', options.onConflict, conflictChoices)
     const isOnlyNamed = target.defaults === undefined && workNameOf(target.url) !== undefined
     const resolved = resolveRun(
-      options,
+      withQueuePath(options),
       isOnlyNamed ? 'unknown' : target.defaults?.run,
       { input, takesKey },
       invalidOption,

@@ -22,7 +22,7 @@ import type { Code, LocalWork } from '../code/code.ts'
 import type { KnownWorkers } from '../code/live-workers.ts'
 import { allTagsOf } from '../state/inherited-tags.ts'
 import { updateOf } from '../state/run-transactions.ts'
-import { errorOfFailure, failureTextOf, withRootCause } from '../state/run-failure-text.ts'
+import { errorOfFailure, failureTextOf } from '../state/run-failure-text.ts'
 import { type EndedState, queueOf, readableRunsAt, type RunRow, stoppedRun } from '../state/rows.ts'
 import { newlyOwed, owingText } from '../undos/owed-undos.ts'
 import { handledKeyOf } from './failure-handlers.ts'
@@ -139,7 +139,7 @@ export class FailureReports {
     const state = row.state.kind === 'stopped' ? 'stopped' : 'failed'
     const { error, cause } = await this.#errorOf(row)
     const subject = `of ${oneLine(functionName)} in ${module} ${state}`
-    const [detail, thrown] = this.withholdsTexts(row) ? [withheldText] : [withRootCause(cause, error), error.cause]
+    const [detail, thrown] = this.withholdsTexts(row) ? [withheldText] : [cause, error.cause]
     const text = `The run ${JSON.stringify(key)} ${subject}: ${detail}`
     this.#print(`runs ${subject}`, text, { module, functionName, state }, key, thrown)
     await work?.onFailed?.(error, { ...(await this.#workRunOf(key, row)), state })

@@ -58,8 +58,7 @@ export async function onLost(record: RunRecord, reported: JobFailure, used: Code
   else if (code === 'worker-exited')
     await setAside(record, afterThreadLoss(record.row, message, record.nowMs, record.context.member.random))
   else if (code === 'module-failed') await onLoadFailed(record, failure, used)
-  // A work's callers may be deployed before its workers, so the run waits for a function that is still unknown.
-  else if (code === 'function-unknown') await onIncompatible(record, message, used, used.kind === 'work')
+  else if (code === 'function-unknown') await onIncompatible(record, message, used, 'function')
   else await stop(record, message)
 }
 
@@ -79,10 +78,16 @@ async function onLoadFailed(record: RunRecord, failure: JobFailure, code: Code):
 }
 
 /**
- * Passes the run on to other live code. If there is none, the run waits after a rollback or with `isWaiting`, and is
- * stopped otherwise.
+ * Passes the run on to other live code. If there is none, the run waits after a rollback, and is stopped otherwise.
+ * A work's callers may be deployed before its workers, so its run also waits for a function that is still unknown.
  */
-export async function onIncompatible(record: RunRecord, message: string, code: Code, isWaiting = false): Promise<void> {
+export async function onIncompatible(
+  record: RunRecord,
+  message: string,
+  code: Code,
+  lacking: 'steps' | 'function' = 'steps',
+): Promise<void> {
+  const isWaiting = lacking === 'function' && code.kind === 'work'
   const { workers, order, retry } = record.context
   const { module, deadlineAtMs, pin } = record.row
   const misfits = incompatibilitiesWith(record, code)
@@ -99,7 +104,9 @@ export async function onIncompatible(record: RunRecord, message: string, code: C
     newest.version !== code.version &&
     workers.candidatesOf(module).every(({ version }) => version !== newest.version)
   const cause = isRollback ? `Only older code than ${versionText(newest)} is alive. ` : ''
-  const problem = `${cause}The run waits, because no live code matches its recorded steps. Deploy code that does, and the run continues. ${message}`
+  const reason = lacking === 'function' ? 'has its function' : 'matches its recorded steps'
+  const advice = lacking === 'function' ? ' If the name is misspelt, cancel the run.' : ''
+  const problem = `${cause}The run waits, because no live code ${reason}. Deploy code that does, and the run continues. ${message}${advice}`
   const state =
     (isRollback || isWaiting) && record.cancelReason === undefined
       ? enter.waiting('release', deadlineAtMs, { trouble: problem, isMisfit: true })

@@ -8,6 +8,7 @@ import { redacted } from '../../../../base/safe-text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { entriesOf } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
+import { queuePathOf } from '../../../../platform/queue-names.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import { type RunSelector, type RunState, runStates } from '../../../../platform/run-store.ts'
 import { pathOf } from '../../../../store/row-formats.ts'
@@ -40,9 +41,9 @@ export async function criteriaOf(engine: Engine, filter: RunFilter): Promise<Cri
   const { queue, redact, ...others } = filter
   const criteria = { ...others, hidden: new HiddenFields(redact) }
   if (queue === undefined) return criteria
-  for await (const row of entriesOf(engine, queueTablePrefix))
-    if ([queue, `/${queue}`].includes(pathOf(row)))
-      return { ...criteria, queueId: row.key.slice(queueTablePrefix.length) }
+  for (const path of new Set([queuePathOf(queue), `/${queue}`]))
+    for await (const row of entriesOf(engine, queueTablePrefix))
+      if (pathOf(row) === path) return { ...criteria, queueId: row.key.slice(queueTablePrefix.length) }
   throw new CardumenError('name-unknown', `There is no queue "${excerptOf(queue)}".`, {
     hint: '"cardumen work queues" lists the queues.',
   })

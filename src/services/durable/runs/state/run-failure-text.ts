@@ -1,14 +1,16 @@
 /** Why a run has failed, in one line. It leaves out the run's key, so that runs which fail alike have the same text. */
 import { CardumenError, isCardumenError } from '../../../../base/cardumen-error.ts'
 import { decode } from '../../../../base/codec/codec.ts'
-import { codesOf, missingMessageOf } from '../../../../base/error-details.ts'
+import { codesOf, innerMessagesOf, missingMessageOf } from '../../../../base/error-details.ts'
 import { withoutSecrets } from '../../../../base/redaction.ts'
 import { oneLine, redacted } from '../../../../base/safe-text.ts'
-import { attempt, fieldOf, isError, messageOf } from '../../../../base/thrown.ts'
+import { attempt, messageOf } from '../../../../base/thrown.ts'
 import { abridged } from '../../../../base/text.ts'
 import type { StoredValue } from '../../../contents/interface.ts'
 
 const charactersMax = 300
+const causesMax = 2
+const causeCharactersMax = 110
 /** The subject of the replayer's messages. The message of a parent contains that of its child. */
 const runSubject = /The run "(?:[^"]|"(?! ))*" (failed(?:: | (?=at )))?/g
 
@@ -19,25 +21,20 @@ export function failureTextOf(value: StoredValue): string {
   const code = isCardumenError(error) && error.code !== 'handler-failed' ? `${error.code}: ` : ''
   const message = messageOf(error).replace(runSubject, (_, failed?: string) => (failed === undefined ? 'The run ' : ''))
   const text = code + message + missingMessageOf(error)
-  const codes = redacted(codesOf(error, text.slice(0, charactersMax / 2))).slice(0, charactersMax / 2)
-  return shortLine(text, charactersMax - codes.length) + codes
+  const causes = causesOf(error, text)
+  const said = text.slice(0, charactersMax / 2) + causes
+  const ending = causes + redacted(codesOf(error, said)).slice(0, charactersMax / 2 - causes.length)
+  return shortLine(text, charactersMax - ending.length) + ending
 }
 
-/**
- * Adds the innermost message, which Node's network errors hide behind "fetch failed" or an AggregateError without one.
- * @param error - was decoded, so its causes have no cycle.
- */
-export function withRootCause(text: string, error: Error): string {
-  let root = error
-  for (let inner = innerOf(root); isError(inner); inner = innerOf(root)) root = inner
-  const message = messageOf(root)
-  const isKnown = root === error.cause || error.message.includes(message) || text.includes(message)
-  return isKnown ? text : `${text.trimEnd()} (${shortLine(message)})`.trimStart()
-}
-
-function innerOf(error: Error): unknown {
-  const errors = fieldOf(error, 'errors')
-  return error.cause ?? (Array.isArray(errors) ? errors[0] : undefined)
+/** The messages of the wrapped errors that the line would lack, also because a long message, such as a query, precedes them. */
+function causesOf(error: unknown, text: string): string {
+  const kept = text.length > charactersMax ? text.slice(0, charactersMax / 2) : text
+  const lacking = innerMessagesOf(error, kept).filter((each) => !kept.includes(each.slice(0, causeCharactersMax)))
+  // The innermost say most.
+  const shown = lacking.slice(-causesMax)
+  const lines = shown.map((each) => shortLine(each, Math.floor(causeCharactersMax / shown.length)))
+  return lines.length === 0 ? '' : ` (${lines.join('; ')})`
 }
 
 export function shortLine(message: string, lengthMax = charactersMax): string {
