@@ -27,9 +27,8 @@ const roundOfTurns = `(async () => {
 it('the agent template', { ...withBrowser, ...long }, async (test) => {
   const app = await InstalledApp.install(test, 'ai-sdk')
   if (app === undefined) return
-  // The new project finds the example's packages in the folder above it.
+  // The new project finds the example's packages in the folder above it. Its test checks its types.
   await app.run('node_modules/.bin/cardumen new chat --template agent && cd chat && npm test')
-  await test.test('has correct types', () => app.checkTypes())
 
   let server = app.start(['main.ts'], { TOKEN_MS: '250' }, 'chat')
   const url = await server.url()

@@ -7,7 +7,6 @@ import process from 'node:process'
 import { after, before, describe, it, type TestContext } from 'node:test'
 import { makePackage } from '../../scripts/package.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
-import { root } from '../../scripts/tools.ts'
 import { cardumenVersion } from '../../src/base/version.ts'
 import { onlyIf, slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
@@ -64,11 +63,17 @@ describe('a reader with the packed package', { skip }, () => {
       await dev.printed(/found order-2/)
     })
 
-    it('follows web-application.md, and the project has no error of types', patient, async (test) => {
+    it('follows web-application.md, whose test finds an error of types', patient, async (test) => {
       const reader = newReader(test)
       await reader.follow('docs/tutorials/web-application.md')
-      const compiler = reader.start([process.execPath, join(root, 'node_modules/typescript/bin/tsc')])
-      assert.equal(await compiler.ended, 0, compiler.output)
+      const misplaced = "(await join()).open(defineWork('w', { f: (id: number) => id })).f.start(1, { key: 'k' })"
+      writeFileSync(
+        join(reader.folder, 'guess.ts'),
+        `import { defineWork, join } from 'cardumen'\nawait ${misplaced}\n`,
+      )
+      const tested = reader.start(['npm', 'test'])
+      assert.notEqual(await tested.ended, 0)
+      assert.match(tested.output, /guess\.ts.*fn\.with\(\{ key \}\)/)
     })
 
     it('follows three-containers.md, with processes for containers', { ...patient, ...needsPostgres }, async (test) => {

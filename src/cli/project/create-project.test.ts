@@ -33,6 +33,21 @@ describe('a new project', () => {
     )
   })
 
+  it('installs the compiler that we test with, and checks its types in its test', () => {
+    using parent = temporaryFolder()
+    const manifestIn = (folder: string) =>
+      JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as {
+        scripts: { test: string }
+        devDependencies: { typescript?: string }
+      }
+    const ours = manifestIn(resolve(import.meta.dirname, '../../..')).devDependencies.typescript ?? assert.fail()
+    for (const template of ['workflow', 'agent'] as const) {
+      const { scripts, devDependencies } = manifestIn(createProject(join(parent.path, template), template))
+      assert.equal(devDependencies.typescript?.replace('^', ''), ours.replace('^', ''))
+      assert.match(scripts.test, /^tsc && node --test/)
+    }
+  })
+
   it('goes into an empty repository, but never beside or over other files', () => {
     using parent = temporaryFolder()
     const folder = join(parent.path, 'app')

@@ -28,10 +28,11 @@ const harmless = new Set(['.git', '.DS_Store', 'Thumbs.db'])
 const forAssistants = `This project uses Cardumen. Before you write or change a workflow, read \`node_modules/cardumen/docs/guides/coding-assistants.md\`, which has the rules of replay. Test with \`npm test\`.
 `
 
+/** Node checks no types, and would take the options in `start(id, { key })` for an argument. So the test begins with the compiler. */
 const starterManifest = {
-  scripts: { dev: 'node --watch main.ts', start: 'node main.ts', test: 'node --test' },
+  scripts: { dev: 'node --watch main.ts', start: 'node main.ts', test: 'tsc && node --test' },
   dependencies: { zod: '^4.7.4' },
-  devDependencies: { '@types/node': '^26.6.13' },
+  devDependencies: { '@types/node': '^26.6.13', typescript: '^7.1.2' },
 }
 
 const compilerOptions = {
@@ -133,7 +134,7 @@ The workflow is in \`orders.ts\`, and its state is in \`.cardumen/\`.
 | command | what it does |
 |---|---|
 | \`npm install\` | installs the packages |
-| \`npm test\` | tests the workflow |
+| \`npm test\` | checks the types, and tests the workflow |
 | \`npm run dev\` | starts an order, and restarts when you save a file |
 | \`node approve.ts\` | approves the order |
 | \`npx cardumen console\` | shows the order and its steps in a browser |
