@@ -143,6 +143,7 @@ const programOptionNames = [
  * Three others only sound like durable work: `run` starts a module as a process, `exec` starts an executable, and `map`
  * maps memory or a file.
  */
+// oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- the end of this file defines the merged methods
 export class System implements AsyncDisposable {
   /**
    * The capabilities that this process started with, by name. `root`, if present, is the directory where `directory`

@@ -10,6 +10,7 @@ import { runInThisContext } from 'node:vm'
 import { z } from 'zod'
 import { root } from '../../scripts/tools.ts'
 import {
+  checked,
   defineService,
   defineTopic,
   defineWork,
@@ -73,6 +74,7 @@ const testedElsewhere: readonly (readonly [Rows, file: string, text: string])[] 
   [{ dbos: ['DBOS.now'] }, 'test/testing/time', 'step.now()'],
   [{ bullmq: ['sandboxed'] }, 'test/durable/neighbours', '.import'],
   [{ bullmq: ['updateProgress'] }, 'test/durable/events', 'progress'],
+  [{ inngest: ['realtime'] }, 'test/durable/events', 'emit'],
   [{ pg: ['`stop`'] }, 'test/durable/work', '.close()'],
   [{ durable: ['converting'] }, 'src/services/durable/objects/stored-state', 'migrations'],
   [{ bullmq: ['defaultJobOptions'] }, 'test/durable/defaults', 'the defaults give a run'],
@@ -152,7 +154,7 @@ translates(
   'a singleton yields only to a job that has not ended',
   {
     bullmq: ['deduplication: { id }'],
-    inngest: ['singleton'],
+    inngest: ['`singleton` that skips'],
     pg: ['singletonKey'],
     temporal: ['workflow.start', 'USE_EXISTING'],
   },
@@ -291,7 +293,7 @@ const duplicates = (
     ['bullmq', 'jobId', []],
     ['bullmq', 'deduplication: { id }', ['done', 'failed']],
     ['inngest', 'idempotency', []],
-    ['inngest', 'singleton', ['done', 'failed']],
+    ['inngest', '`singleton` that skips', ['done', 'failed']],
     ['pg', 'singletonKey', ['done', 'failed']],
     ['pg', 'unsafe_dedupe', ['done']],
     ['temporal', 'USE_EXISTING', ['done', 'failed']],
@@ -348,6 +350,23 @@ translates('the data of an event selects the runs to cancel, and finds a duplica
   for (const event of events) areNew.push((await sync.with({ onConflict: 'use-existing' }).start(event)).isNew)
   assert.deepEqual(areNew, [true, false, true])
 })
+
+const cancelling = optionsOf('inngest', '`singleton` that cancels')
+translates(
+  'a start cancels the run of its key, a schema refuses one, and a race has a winner',
+  { inngest: ['eventType', 'group.parallel'] },
+  async ({ system, add }) => {
+    const first = await add('first', { key: 'k' }, () => step.sleep('wait', 60_000))
+    await system.sleep(200)
+    const branches = { slow: () => step.sleep('wait', 60_000), fast: () => step('answer', () => 1) }
+    const cancelled = assert.rejects(first.result(), { code: 'cancelled' })
+    const second = await add('second', { key: 'k', ...cancelling }, () => step.race('race', branches))
+    assert.deepEqual(await second.result(), { name: 'fast', value: 1 })
+    await cancelled
+    const users = defineWork('users', { welcome: checked([z.string()], (user) => user) })
+    await assert.rejects(system.open(users).welcome.start(7 as never), { code: 'input-refused' })
+  },
+)
 
 const changes = [optionsOf('bullmq', 'changeDelay'), optionsOf('dbos', 'changing the delay')]
 translates('a job that has not begun gets another delay and other data', {}, async ({ add, begun }) => {
