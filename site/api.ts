@@ -226,7 +226,10 @@ function signaturesIn(text: string): readonly Signature[] {
           .replace(/(\?: .*) \| undefined(?=;?$)/gm, '$1'),
       }))
       // Such an overload exists only to give a better error for a wrong program.
-      .filter(({ code, comment }) => !(code.includes('Unstorable') && comment.includes('**Deprecated**')))
+      .filter(
+        ({ code, comment }) =>
+          !(/Unstorable|UseInstead|WithMisplacedOptions/.test(code) && comment.includes('**Deprecated**')),
+      )
   )
 }
 

@@ -217,12 +217,17 @@ export function timeOf(option: string, value: unknown, invalid: Refusal): number
 }
 
 /** Node runs TypeScript unchecked, and a misspelt option would show only at the first failure. */
-export function checkOptions(options: object, known: readonly string[], invalid: Refusal): void {
+export function checkOptions(
+  options: object,
+  known: readonly string[],
+  invalid: Refusal,
+  hints?: ReadonlyMap<string, string>,
+): void {
   if (typeof options !== 'object') throw invalid('The last argument', options, 'an object of options')
   const unknown = unknownOptionIn(options, known)
   if (unknown === undefined) return
   const error = invalid('An option', `"${unknown}"`, `one of: ${known.join(', ')}`)
-  const guess = guessFor(unknown, known)
+  const guess = hints?.get(unknown) ?? guessFor(unknown, known)
   // The guess is not a hint, because the failure of a run repeats only the message.
   throw guess === undefined ? error : new CardumenError(error.code, `${error.message} ${guess}`)
 }

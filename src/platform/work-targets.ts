@@ -38,10 +38,11 @@ export function defaultsIn(work: object, functionName: string): Defaults | undef
 }
 
 /** @param event - such as "emit was called". */
-export function outsideOfRun(event: string): CardumenError {
+export function outsideOfRun(event: string, hint?: string): CardumenError {
   return new CardumenError(
     'not-durable',
     `${event} outside of a durable run: call the function with start, as in system.open(work).fn.start(…) or system.import(module).fn.start(…). In a test, use testRun(work.fn, […]) of cardumen/testing.`,
+    { hint },
   )
 }
 

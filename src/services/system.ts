@@ -8,6 +8,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkFlag, checkNumber, checkOptionalNumber, checkOptionNames } from '../base/option-checks.ts'
 import type { Clock } from '../platform/clock.ts'
+import { type Foreign, refusingMethods } from '../platform/foreign-names.ts'
 import { queuePathOf } from '../platform/queue-names.ts'
 import type { AuditRecord } from '../kernel/standard/audit.ts'
 import { clientWithSpans, handlersWithSpans } from '../kernel/calls/call-spans.ts'
@@ -641,7 +642,7 @@ export class System implements AsyncDisposable {
    * `serve`, `workOff` and `close` wait until they are stored.
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
-  queue(target: string | Capability, options?: QueueOptions): Queue {
+  queue(target: string | Capability, options?: QueueOptions & Foreign<'queueOptions'>): Queue {
     return gated(this.#gate, this.#wiring.queues.open(queuePathOf(target), options), methodsOf.queue)
   }
 
@@ -1064,6 +1065,10 @@ function forwardingClient(service: Service, gate: MemberGate, current: () => Cal
 function isServedOnDemand(capability: Capability): boolean {
   return mayBeResource(capability) || mayBeFile(capability)
 }
+
+// oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- the next statement defines these
+export interface System extends Foreign<'system'> {}
+Object.defineProperties(System.prototype, refusingMethods('system'))
 
 function checkService(method: string, value: Service | undefined, expected: string): void {
   if (value?.operations === undefined) throw invalidOption(`The first argument of ${method}`, 'not valid', expected)

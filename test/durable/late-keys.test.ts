@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
-import { defineWork, emit, join, type RunHandle, step, type System } from '../../src/cardumen.ts'
+import { defineWork, emit, join, type Foreign, type RunHandle, step, type System } from '../../src/cardumen.ts'
 import { connect } from '../../src/client.ts'
 import { eventsResponse } from '../../src/http.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
@@ -60,7 +60,7 @@ function outcomeOf(run: RunHandle): Promise<unknown> {
 }
 
 /** A new method of a handle needs a row here, or neither this file's types nor its tests pass. */
-const trials: Record<Exclude<keyof RunHandle, 'key'>, Trial> = {
+const trials: Record<Exclude<keyof RunHandle, 'key' | keyof Foreign<'run'>>, Trial> = {
   result: { plot: 'answers', use: outcomeOf },
   describe: { plot: 'answers', use: async (run) => (await run.describe()).steps.map(({ name }) => name) },
   events: { plot: 'answers', use: (run) => Array.fromAsync(run.events(), ({ value }) => value) },

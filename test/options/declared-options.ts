@@ -141,6 +141,7 @@ class Walk {
   #membersOf(type: Type): Declared[] {
     return this.#checker
       .getPropertiesOfType(type)
+      .filter((member) => !placeOf(member).includes('/foreign-names.ts:'))
       .filter((member) => isOurs(member) && !/^(__|#|prototype$)/.test(member.name))
       .filter((member) => !this.#checker.getJsDocTagsOfSymbol(member).some(({ name }) => name === 'internal'))
   }

@@ -30,8 +30,8 @@ const parts = new Set([
   ],
   ...['ThreadRecord', 'Parking', 'End', 'Served', 'Site', 'LockOrder', 'Held'],
 ])
-/** The steps by which the compiler computes the parameters of a checked function. An editor shows only the result. */
-const computed = new Set(['Inputs', 'Outputs', 'Further', 'WithOptionalEnd'])
+/** What the compiler computes the parameters of a checked function from, and `Foreign`. An editor shows only the result. */
+const computed = new Set(['Inputs', 'Outputs', 'Further', 'WithOptionalEnd', 'foreignForms'])
 
 describe('the published declarations', slow, () => {
   let texts: ReadonlyMap<string, string>

@@ -3,6 +3,7 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
+import type { Duration } from '../../base/temporal.ts'
 import { textOf } from '../../base/thrown.ts'
 import {
   activityHostKey,
@@ -22,6 +23,7 @@ import {
 } from '../../services/durable/replay/step.ts'
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { QuickStorage, SavedContext } from '../../os/async-scope.ts'
+import { refusingMethods, stepRunAdvice } from '../../platform/foreign-names.ts'
 import { within } from '../../platform/tracer.ts'
 import { outsideOfRun } from '../../platform/work-targets.ts'
 import { activityHost } from './run-activities.ts'
@@ -40,7 +42,7 @@ export const step: Step = (name, body, options) =>
     own(name, typeof body === 'function' ? bound(own, name, body) : body, withBoundUndo(own, name, options)),
   )
 step.run = undefined as never
-Object.defineProperty(step, 'run', { get: () => currentStep('step.run').run, enumerable: false })
+Object.defineProperty(step, 'run', { get: () => currentStep('step.run', stepRunAdvice).run, enumerable: false })
 step.signal = undefined as never
 Object.defineProperty(step, 'signal', { get: currentSignal, enumerable: false })
 step.within = undefined
@@ -59,7 +61,8 @@ step.transaction = (name, database, body, options) =>
       withBoundUndo(own, name, options),
     ),
   )
-step.sleep = (name, durationMs) => inRun(name, (own) => own.sleep(name, durationMs))
+step.sleep = (name: unknown, time?: unknown) =>
+  inRun(name as string, (own) => own.sleep(name as string, time as Duration))
 step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
 step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))
 step.createToken = (name, options) => inRun(name, (own) => own.createToken(name, options))
@@ -84,11 +87,12 @@ step.with = (options: ChildOptions & UndoOption<never>): Pick<Step, 'call' | 'st
     inRun(name, (own) => own.with(withBoundUndo(own, name, options)).call(name, target, ...args)),
   start: (name, target, ...args) => inRun(name, (own) => own.with(options).start(name, target, ...args)),
 })
+Object.defineProperties(step, refusingMethods('step'))
 
-function currentStep(subject: string): Step {
+function currentStep(subject: string, advice?: string): Step {
   const current = scope.getStore()
   if (current !== undefined) return typeof current === 'object' ? current.step : current
-  throw outsideOfRun(`${subject} was read`)
+  throw outsideOfRun(`${subject} was read`, advice)
 }
 
 function currentPlace(): Step['within'] {

@@ -5,6 +5,7 @@ import type { runStates } from '../../platform/run-store.ts'
 import type { IfGenerator } from '../../base/generator-call.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Duration } from '../../base/temporal.ts'
+import type { Foreign, UseInstead } from '../../platform/foreign-names.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
 import type { StepType } from '../../platform/journal.ts'
 import type { LogLevel } from '../../platform/run-output.ts'
@@ -228,7 +229,7 @@ export interface OwedUndo {
 }
 
 /** Refers to a run by its key. Every method fails with `run-unknown` if there is no such run. */
-export interface RunHandle<Result = unknown> {
+export interface RunHandle<Result = unknown> extends Foreign<'run'> {
   readonly key: string
   /**
    * Waits for the end of the run, however often it moves, and keeps the process alive meanwhile.
@@ -782,8 +783,15 @@ export type StartMany<Function extends Callable> = Function extends (item: never
     ) => Promise<StartedMany>
   : never
 
+/** The arguments of a function, followed by options that belong into `with`. No call has them. */
+export type WithMisplacedOptions<Args extends readonly unknown[]> = number extends Args['length']
+  ? [never]
+  : [...Args, options: UseInstead<'fn.with({ key }).start(...args)'>]
+
 /** Starts a function as a durable run. */
 export interface Startable<Function extends Callable> {
+  /** @deprecated A start takes only the function's arguments. Give its options to `with`. */
+  start(...args: WithMisplacedOptions<Parameters<Function>>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
   /**
    * Starts a run that outlives this process and the one that executes it. It is on disk when this resolves. If a run of
    * this function with these arguments has the key already, that run is returned, and `isNew` is false.
@@ -793,7 +801,7 @@ export interface Startable<Function extends Callable> {
   /** Starts a run for each item, with the item as its argument. It holds about a thousand items at a time, however many there are. */
   startMany: StartMany<Function>
   /** For a start, `signal` and `timeoutMs` only limit the wait until the run is stored. */
-  with(options: RemoteCallOptions & StartOptions): DurableFunction<Function>
+  with(options: RemoteCallOptions & StartOptions & Foreign<'startOptions'>): DurableFunction<Function>
 }
 
 /** The options of `RunHandle.events`. */

@@ -19,6 +19,7 @@ import { rights } from '../../../kernel/capabilities/rights.ts'
 import { entriesBelow } from '../../../kernel/engine-rows.ts'
 import type { Member } from '../../../kernel/member.ts'
 import type { Engine } from '../../../platform/engine.ts'
+import { adviceFor } from '../../../platform/foreign-names.ts'
 import { checkGroup } from '../../../platform/job-options.ts'
 import {
   type GroupLimits,
@@ -73,6 +74,7 @@ import { queueCountsOf, registryPrefix, unfinishedStates } from './rows.ts'
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
 const observe = { rights: rights.read, operation: 'observe' }
+const limitHints = adviceFor('queueOptions')
 const anyMethod = 'A method of a queue'
 const lookUpMsDefault = 30_000
 const changesAtOnce = 128
@@ -620,7 +622,7 @@ const unlessRemoved = recoverWith(false, 'run-unknown', 'state-damaged', 'state-
 
 /** Validates the limits, and omits those that are undefined. Infinity and `keepSlot: false` become null. */
 export function checkedLimits(options: QueueOptions): NamedLimits {
-  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'])
+  checkOptionNames('queue', options, ['concurrency', 'perGroup', 'rate', 'ratePerGroup', 'keepSlot'], limitHints)
   const { concurrency, perGroup, rate, ratePerGroup, keepSlot } = options
   if (keepSlot !== null) checkFlag('keepSlot', keepSlot)
   const countOf = (name: string, count: number | null): number | null =>

@@ -12,6 +12,7 @@ import { errorNotes } from '../../../base/codec/tagged.ts'
 import { asError, attempt, fieldOf, isError } from '../../../base/thrown.ts'
 import { explanationOf } from '../../../base/error-details.ts'
 import { type Redaction, withoutHook } from '../../../base/redaction.ts'
+import { withStepRunAdvice } from '../../../platform/foreign-names.ts'
 import type { StepIdentity } from '../../../platform/journal.ts'
 import { type Brand, copyOfThrown, defineField, type Original, type Path } from './error-copy.ts'
 import { type ClassRecord, ErrorLineages, type KnownClasses } from './error-lineage.ts'
@@ -74,7 +75,7 @@ export class StepErrors {
     const hidden = explanationOf(copy)
     // The original may have better words, such as those of its `toString`. But only the copy is hidden field by field.
     const explanation = hidden === unhidden ? this.redaction.ofMessage(explanationOf(thrown)) : hidden
-    return { record: this.#recordOfCopy(copy, originals, explanation), explanation }
+    return { record: this.#recordOfCopy(copy, originals, explanation), explanation: withStepRunAdvice(explanation) }
   }
 
   #recordOfCopy(copy: unknown, originals: readonly Original[], explanation: string): Error {

@@ -6,10 +6,12 @@
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { checkNumber, type Refusal } from '../../../base/option-checks.ts'
+import { adviceFor } from '../../../platform/foreign-names.ts'
 import { checkOptions } from '../../../platform/job-options.ts'
 import { entriesMax } from '../../../platform/journal.ts'
 import { bodySourceKey, type StepContext, type StepMapOptions, type StepOptions, type WithSource } from './step.ts'
 
+const hints = adviceFor('stepOptions')
 const concurrencyDefault = 10
 /** Every turn of the replayer looks at all pending steps. */
 const concurrencyMax = 1_000
@@ -53,6 +55,7 @@ export function mapSteps<Item>(
       'undoOptions',
     ],
     invalid,
+    hints,
   )
   const { concurrency = concurrencyDefault, ...stepOptions } = options
   checkNumber('concurrency', concurrency, { kind: 'count', least: 1, most: concurrencyMax }, invalid)

@@ -10,6 +10,7 @@ import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
 import { checkFlag, type Refusal } from '../../../base/option-checks.ts'
 import { type Duration, millisecondsOf, type PointInTime } from '../../../base/temporal.ts'
+import { adviceFor, refusingMethods } from '../../../platform/foreign-names.ts'
 import {
   checkDelay,
   checkOptions,
@@ -60,6 +61,9 @@ const searchedLevelsMax = 8
 const labelsShownMax = 3
 const undoOptionNames = ['undo', 'undoUnknown', 'undoOptions']
 const bodyOptionNames = ['attempts', 'backoff', 'timeoutMs', 'once', 'repeatable', 'cancellable', ...undoOptionNames]
+const stepHints = adviceFor('stepOptions')
+const childHints = adviceFor('startOptions')
+const refusals = Object.create(null, refusingMethods('step')) as object
 const isolations = ['read committed', 'repeatable read', 'serializable']
 
 export interface BodyRequest {
@@ -166,7 +170,8 @@ export function stepOver(handler: StepHandler): Step {
   // Making the methods costs as much as a step does, and most runs use none.
   let methods: object | undefined
   const get = (_: unknown, name: string | symbol): unknown => {
-    if (typeof name === 'string') return Reflect.get((methods ??= methodsOf(handler)), name)
+    if (typeof name === 'string')
+      return Reflect.get((methods ??= methodsOf(handler)), name) ?? Reflect.get(refusals, name)
     if (name === onActivityKey) return handler.onActivity
     if (name === stepOutputKey) return handler.replayer
     return name === trackerKey ? handler.tracker : undefined
@@ -233,7 +238,8 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
           withStepDefaults(handler, (options ?? {}) as TransactionStepOptions),
         ),
       ),
-    sleep: (name, time) => ask(name, () => sleepRequest(name, time)),
+    sleep: (name: unknown, time?: unknown) =>
+      ask(name as string, () => sleepRequest(name as string, time as Duration | PointInTime)),
     receive: (name, schema, options) =>
       ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {})),
     receiveAny: (name, schemas, options) =>
@@ -311,16 +317,20 @@ export function listOf(labels: readonly string[], separator = ', '): string {
 
 function checkName(name: unknown): void {
   if (typeof name === 'string' && name !== '' && name.length <= nameLengthMax && name.isWellFormed()) return
+  const order =
+    typeof name === 'string'
+      ? ''
+      : ' It comes first, as in step(name, body), step.sleep(name, milliseconds) and step.call(name, work.fn, ...args).'
   throw new CardumenError(
     'name-invalid',
-    `The step name "${excerptOf(name)}" is not valid: use a string of 1 to ${nameLengthMax} characters.`,
+    `The step name "${excerptOf(name)}" is not valid: use a string of 1 to ${nameLengthMax} characters.${order}`,
   )
 }
 
 export function bodyRequest(name: string, body: BodyRequest['body'], options: StepOptions & UndoOption): BodyRequest {
   const invalid = refusalOf(name)
   if (typeof body !== 'function') throw invalid('The body', `of type ${typeof body}`, 'a function')
-  checkOptions(options, bodyOptionNames, invalid)
+  checkOptions(options, bodyOptionNames, invalid, stepHints)
   const retries = retriesOf(options, invalid)
   const { attempts } = retries
   const { once = false, cancellable = true, repeatable } = options
@@ -399,6 +409,7 @@ function transactionRequest(
       'isolation',
     ],
     invalid,
+    stepHints,
   )
   const { isolation, undoTransaction, ...others } = options
   if (isolation !== undefined && !isolations.includes(isolation))
@@ -466,7 +477,9 @@ function tokenWaitRequest(
 }
 
 /** A negative duration is a time that has passed. */
-function sleepRequest(name: string, time: Duration | PointInTime): StepRequest {
+function sleepRequest(name: string, time: Duration | PointInTime | undefined): StepRequest {
+  if (time === undefined)
+    throw refusalOf(name)('The time', 'missing', 'given after the name, as in step.sleep(name, milliseconds)')
   const untilMs = timeOf('The time', time, refusalOf(name))
   if (untilMs !== undefined) return { type: 'sleep', durationMsFrom: (nowMs) => Math.max(0, untilMs - nowMs) }
   const durationMs = millisecondsOf('The duration', time as Duration, refusalOf(name))
@@ -544,7 +557,12 @@ function settingsOf(
 ): Pick<ChildRequest, 'settings' | 'retention' | 'key' | 'onConflict' | 'deadlineMs' | 'undo'> {
   const invalid = refusalOf(name)
   const undoNames = type === 'call' ? ['undo', 'undoOptions'] : []
-  checkOptions(options, [...jobOptionNames, 'retentionMs', 'key', 'onConflict', 'deadlineMs', ...undoNames], invalid)
+  checkOptions(
+    options,
+    [...jobOptionNames, 'retentionMs', 'key', 'onConflict', 'deadlineMs', ...undoNames],
+    invalid,
+    childHints,
+  )
   const { queue, onConflict = defaults === 'unknown' ? undefined : defaults?.onConflict } = options
   checkOnConflict(onConflict, invalid)
   const call = { input, takesKey: options.key === undefined }

@@ -9,6 +9,7 @@ import { decodeCopy } from '../../../base/codec/codec.ts'
 import { attempt as tryTo } from '../../../base/thrown.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { Duration, PointInTime } from '../../../base/temporal.ts'
+import type { Foreign, UseInstead } from '../../../platform/foreign-names.ts'
 import type { ExecutionRequest, RunHistory, RunOrigin } from '../../../platform/journal.ts'
 import type { SqlDatabase, TransactionOf } from '../../../platform/sql-libraries.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
@@ -168,19 +169,19 @@ export function workRunOf(
 }
 
 /** The type of `step`, which records what a durable function does, so that a replay does not repeat it. */
-export interface Step {
+export interface Step extends Foreign<'step'> {
   /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance with methods but no `toJSON`. Use plain data. */
   <Result = NotInferred>(
     this: IfUnstorableResult<Awaited<Result>>,
     name: string,
     body: OrUntyped<(context: StepContext) => Result, Result>,
-    options?: StepOptions & UndoOption<Result>,
+    options?: StepOptions & UndoOption<Result> & Foreign<'stepOptions'>,
   ): Promise<Awaited<Result>>
   /** Runs `body` and records its outcome. When the run continues elsewhere, the record is returned instead. */
   <Result>(
     name: string,
     body: (context: StepContext) => Result,
-    options?: StepOptions & UndoOption<Result>,
+    options?: StepOptions & UndoOption<Result> & Foreign<'stepOptions'>,
   ): Promise<Awaited<Result>>
   /** @deprecated This result cannot be stored: it has a function, a promise, a symbol or an instance with methods but no `toJSON`. Use plain data. */
   transaction<Database extends SqlDatabase, Result = NotInferred>(
@@ -188,7 +189,7 @@ export interface Step {
     name: string,
     database: Database,
     body: OrUntyped<(transaction: TransactionOf<Database>, context: StepContext) => Result, Result>,
-    options?: TransactionStepOptions & TransactionUndoOption<TransactionOf<Database>, Result>,
+    options?: TransactionStepOptions & TransactionUndoOption<TransactionOf<Database>, Result> & Foreign<'stepOptions'>,
   ): Promise<Awaited<Result>>
   /**
    * Runs `body` in a transaction of a PostgreSQL database, and commits its result with its writes. So they happen once,
@@ -199,10 +200,10 @@ export interface Step {
     name: string,
     database: Database,
     body: (transaction: TransactionOf<Database>, context: StepContext) => Result,
-    options?: TransactionStepOptions & TransactionUndoOption<TransactionOf<Database>, Result>,
+    options?: TransactionStepOptions & TransactionUndoOption<TransactionOf<Database>, Result> & Foreign<'stepOptions'>,
   ): Promise<Awaited<Result>>
   /** The run of this function or body. @throws CardumenError `not-durable` outside of a run. */
-  run: CurrentRun
+  run: CurrentRun & Partial<UseInstead<'step(name, body)'>>
   /** Where the calling code is: in a run's `function`, which may take steps, or in the body of a `step`. Undefined outside of a run. */
   within: 'function' | 'step' | undefined
   /** Aborts when the run, or the branch that reads it, is cancelled. In a body, it is the signal of that attempt. */
@@ -224,8 +225,10 @@ export interface Step {
    * gets the same answer for a name every time.
    */
   patched(name: string): Promise<boolean>
+  /** @deprecated A sleep has a name, which comes first. */
+  sleep(time: UseInstead<'step.sleep(name, milliseconds)'>): Promise<void>
   /** Waits for a duration or until a point in time, without holding a thread or a process. A replay keeps the first end. */
-  sleep(name: string, time: Duration | PointInTime): Promise<void>
+  sleep(name: string, time: Duration | PointInTime | UseInstead<'milliseconds, such as 60_000'>): Promise<void>
   /** Takes the oldest message of this name that matches the schema. It drops those that do not, and `describe()` reports them. */
   receive<Value>(name: string, schema: StandardSchemaV1<unknown, Value>, options?: ReceiveOptions): Promise<Value>
   /** Takes the oldest message that has one of the names of `schemas`, and leaves the others. */
@@ -240,7 +243,7 @@ export interface Step {
     name: string,
     items: Iterable<Item>,
     body: OrUntyped<(item: Item, context: StepContext, index: number) => Result, Result>,
-    options?: StepMapOptions & UndoOption<Result>,
+    options?: StepMapOptions & UndoOption<Result> & Foreign<'stepOptions'>,
   ): Promise<Awaited<Result>[]>
   /**
    * Runs `body` for each item, as the steps `name.0`, `name.1` and so on, and returns the results in the order of the items.
@@ -251,7 +254,7 @@ export interface Step {
     name: string,
     items: Iterable<Item>,
     body: (item: Item, context: StepContext, index: number) => Result,
-    options?: StepMapOptions & UndoOption<Result>,
+    options?: StepMapOptions & UndoOption<Result> & Foreign<'stepOptions'>,
   ): Promise<Awaited<Result>[]>
   /**
    * Runs the branches at the same time, and returns their results by name. A step `book` in the branch `hotel` is named
@@ -307,7 +310,7 @@ export interface Step {
     ): Promise<Awaited<Result>>
   }
   /** `call` and `start` with options for the child. A job enters its queue in the commit that records the step. */
-  with(options: ChildOptions): Pick<Step, 'call' | 'start'>
+  with(options: ChildOptions & Foreign<'startOptions'>): Pick<Step, 'call' | 'start'>
 }
 
 /** The scope of a step's body. */

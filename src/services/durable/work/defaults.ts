@@ -3,6 +3,7 @@ import { type CardumenError, invalidOption } from '../../../base/cardumen-error.
 import type { Refusal } from '../../../base/option-checks.ts'
 import { type Duration, millisecondsOf } from '../../../base/temporal.ts'
 import { checkPatterns } from '../../../platform/argument-paths.ts'
+import { adviceFor, type Foreign } from '../../../platform/foreign-names.ts'
 import { checkDelay, checkOptions, jobSettingsOf, retriesOf } from '../../../platform/job-options.ts'
 import { checkQueueText, queuePathOf, withQueuePath } from '../../../platform/queue-names.ts'
 import {
@@ -27,7 +28,7 @@ export interface FunctionDefaults<Handler extends string = never, Patterns = nev
   readonly onFailure?: Handler | undefined
   /** The limits of `queue`, which must stand beside them. They follow the current release, and `system.queue` can change them. */
   readonly limits?: QueueOptions | undefined
-  readonly steps?: StepDefaults | undefined
+  readonly steps?: (StepDefaults & Foreign<'stepOptions'>) | undefined
 }
 
 /** The settings of all functions of a work. */
@@ -37,7 +38,11 @@ export interface WorkDefaults<
   Patterns extends Record<Name, unknown> = never,
 > extends FunctionDefaults<Handler> {
   /** What differs for single functions. */
-  readonly functions?: { readonly [Each in Name]?: FunctionDefaults<Handler, Patterns[Each]> } | undefined
+  readonly functions?:
+    | {
+        readonly [Each in Name]?: FunctionDefaults<Handler, Patterns[Each]> & Omit<Foreign<'workOptions'>, 'onFailure'>
+      }
+    | undefined
 }
 
 /**
@@ -56,6 +61,7 @@ export type FailureHandlerName<Functions> = [keyof Functions] extends [never]
     }[keyof Functions & string]
 
 const optionNames = [...declaredNames, 'limits', 'steps']
+const hints = { level: adviceFor('workOptions'), steps: adviceFor('stepOptions') }
 
 /** @throws CardumenError `option-invalid`. */
 export function defaultsByFunction(
@@ -64,7 +70,7 @@ export function defaultsByFunction(
   declared: WorkDefaults,
 ): ReadonlyMap<string, Defaults> {
   const invalid = refusalIn(`work ${work}`)
-  checkObject('The value', declared, [...optionNames, 'functions'], invalid)
+  checkObject('The value', declared, [...optionNames, 'functions'], invalid, hints.level)
   const { functions = {}, ...shared } = declared
   checkObject('functions', functions, names, invalid)
   checkLevel(shared, invalid)
@@ -142,16 +148,22 @@ function inMilliseconds<Options extends object>(options: Options): Options {
 }
 
 function checkLevel(level: FunctionDefaults, invalid: Refusal): void {
-  checkObject('The value', level, optionNames, invalid)
+  checkObject('The value', level, optionNames, invalid, hints.level)
   const { queue, limits, steps = {} } = level
   checkOnConflict(level.onConflict, invalid)
-  checkObject('steps', steps, ['attempts', 'backoff', 'timeoutMs'], invalid)
+  checkObject('steps', steps, ['attempts', 'backoff', 'timeoutMs'], invalid, hints.steps)
   if ((queue ?? limits) !== undefined) checkQueueText(queue, invalid)
 }
 
-function checkObject(subject: string, value: unknown, names: readonly string[], invalid: Refusal): void {
+function checkObject(
+  subject: string,
+  value: unknown,
+  names: readonly string[],
+  invalid: Refusal,
+  advice?: ReadonlyMap<string, string>,
+): void {
   if (typeof value !== 'object' || value === null) throw invalid(subject, value, 'an object')
-  checkOptions(value, names, invalid)
+  checkOptions(value, names, invalid, advice)
 }
 
 function unlessEmpty<Options extends object>(options: Options): Options | undefined {

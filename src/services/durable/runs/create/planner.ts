@@ -3,6 +3,7 @@ import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts
 import { excerptOf } from '../../../../base/excerpt.ts'
 import { incarnationOf } from '../../../../base/identifiers.ts'
 import { checkOneOf, guessFor, unknownOptionIn, warnOnce } from '../../../../base/option-checks.ts'
+import { adviceFor } from '../../../../platform/foreign-names.ts'
 import { carrying, jobOptionNames, type JobSettings } from '../../../../platform/job-options.ts'
 import { withQueuePath } from '../../../../platform/queue-names.ts'
 import { conflictChoices, resolveRun } from '../../../../platform/run-defaults.ts'
@@ -32,6 +33,7 @@ const optionNames = [
   'signal',
 ]
 const optionsOfWith = [...optionNames, 'idempotent', 'on', 'allocation', 'onProgress']
+const hints = adviceFor('startOptions')
 
 export interface Call extends Retention {
   readonly functionName: string
@@ -219,7 +221,7 @@ function checkStartOptions({ functionName, options }: RemoteTarget): void {
     throw new CardumenError(
       'option-invalid',
       `${functionName}: a start has no option "${excerptOf(unknown)}"; use with({ ${optionNames.join(', ')} }).`,
-      { hint: guessFor(unknown, optionNames) },
+      { hint: hints.get(unknown) ?? guessFor(unknown, optionNames) },
     )
   const unfit = (['on', 'onProgress'] as const).find((option) => options[option] !== undefined)
   if (unfit !== undefined)
