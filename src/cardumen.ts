@@ -54,6 +54,7 @@ export type {
   CleanupOptions,
   CurrentRun,
   Received,
+  ReceivedOf,
   ReceiveOptions,
   Step,
   StepContext,
@@ -305,9 +306,14 @@ export type {
   StepDescription,
   Debounce,
   ForkOptions,
-  StartMessage,
   Throttle,
 } from './services/durable/run-types.ts'
+export {
+  defineMessage,
+  type MessageArguments,
+  type MessageDefinition,
+  type StartMessage,
+} from './services/durable/message-definition.ts'
 export type {
   MissedInstants,
   Overlap,

@@ -11,6 +11,7 @@ export type { Password } from './engines/shared-password.ts'
 export { connect, type ConnectOptions, type ThinSystem } from './node/client/connect.ts'
 export type { StartedMany } from './platform/start-many.ts'
 export type { PublishOptions, Topic } from './services/coordination/topics/interface.ts'
+export { defineMessage, type MessageDefinition } from './services/durable/message-definition.ts'
 export { checked, type CheckedArguments } from './services/durable/replay/checked.ts'
 export type {
   Erasure,

@@ -120,7 +120,7 @@ const limits: readonly (readonly [what: string, file: string, name: string, rese
   ['Digits of a whole number in JSON', 'src/base/exact-json.ts', 'wholeDigitsMax'],
   ['Body that `tokenHandler` takes', 'src/http/token-handler.ts', 'bodyBytesMaxDefault'],
   ['Key of a run', 'src/platform/run-keys.ts', 'plainCharactersMax'],
-  ['Name or key of a message', 'src/services/durable/runs/start/given-messages.ts', 'nameCharactersMax'],
+  ['Name or key of a message', 'src/services/durable/message-definition.ts', 'nameCharactersMax'],
   ['Messages that a run has not received', 'src/services/durable/runs/wait/inbox-messages.ts', 'unreadMessagesMax'],
   ['Other values under the key of an unread message', 'src/services/durable/runs/wait/spare-messages.ts', 'sparesMax'],
   ['Size of a segment', 'src/services/memory/interface.ts', 'segmentBytesMax'],

@@ -2,6 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, type Executed } from './cardumen-error.ts'
 import { excerptOf } from './excerpt.ts'
+import { fieldOf } from './thrown.ts'
 
 /** The message of an issue may quote the value, or list all of its unknown keys. */
 const issueCharactersMax = 1_000
@@ -31,6 +32,10 @@ export function checked<Result>(
     throw refused(refusal, 'its schema failed', cause)
   })
   return settled.then((each) => next(accepted(each, refusal))) as Promise<Awaited<Result>>
+}
+
+export function isSchema(value: unknown): value is StandardSchemaV1 {
+  return typeof fieldOf(fieldOf(Object(value) as object, '~standard') ?? {}, 'validate') === 'function'
 }
 
 export function refused({ code, executed, subject }: Refusal, why: string, cause?: unknown): CardumenError {

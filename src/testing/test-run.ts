@@ -14,6 +14,8 @@ import { UndoLedger } from '../services/durable/journal/undo-ledger.ts'
 import { graceMs } from '../services/durable/replay/cleanup.ts'
 import { skipCure } from '../services/durable/replay/skipped-steps.ts'
 import { listOf } from '../services/durable/replay/step-requests.ts'
+import { type MessageArguments, type MessageDefinition, withValue } from '../services/durable/message-definition.ts'
+import { checkedValueOf } from '../services/durable/runs/client.ts'
 import { stepsOfJournal, stoppedRun, unreadOf } from '../services/durable/runs/read/inspect.ts'
 import type { StepDescription } from '../services/durable/run-types.ts'
 import type { System } from '../services/system.ts'
@@ -87,7 +89,16 @@ export interface TestRun<Result = unknown> {
   result(): Promise<Result>
   /** Lets this much time pass, and resolves when the run only waits, or has ended. Default 0. */
   skip(duration?: Duration): Promise<void>
-  /** Stores a message, now. @param options - `to` is the key of a child, such as "test/shipping". */
+  /**
+   * Stores a message, now.
+   * @param rest - the value, and the option `to`: the key of a child, such as "test/shipping".
+   * @throws CardumenError `input-refused`. With an asynchronous schema, the next `skip` or `result` throws that.
+   */
+  send<Input>(
+    message: MessageDefinition<Input, unknown>,
+    ...rest: MessageArguments<NoInfer<Input>, { readonly to?: string }>
+  ): void
+  /** Sends a message by its name alone. */
   send(name: string, value?: unknown, options?: { readonly to?: string }): void
   /**
    * Cancels the run, and aborts the bodies that are running, as a worker does. If none is, the run first goes on until it
@@ -126,6 +137,8 @@ export class FamilyRun implements TestRun {
   readonly #family: Family
   readonly #startedAtMs: number
   #sent = 0
+  /** The asynchronous schemas of the messages that were sent since time last passed. */
+  readonly #checks: Promise<void>[] = []
 
   constructor(target: unknown, args: readonly unknown[] = [], options: TestRunOptions, hooks: Partial<Family> = {}) {
     // The function of a work has a hidden `start`, which only throws.
@@ -216,8 +229,11 @@ export class FamilyRun implements TestRun {
     this.#family.time.nowMs = Math.max(untilMs, this.#family.time.nowMs)
   }
 
-  send(name: string, value?: unknown, options: { readonly to?: string } = {}): void {
+  send(message: string | MessageDefinition, value?: unknown, options: { readonly to?: string } = {}): void {
     checkOptionNames('send', options, ['to'])
+    const given = withValue(message, value)
+    const { bytes, checking } = checkedValueOf(given)
+    if (checking !== undefined) this.#checks.push(checking)
     const { to = this.key } = options
     const { runs, time } = this.#family
     const run = runs.get(keyOfText(to))
@@ -234,8 +250,8 @@ export class FamilyRun implements TestRun {
     run.deliver({
       kind: 'message',
       id: `m${this.#sent++}`,
-      name,
-      value: encodeAs(`${name}: value`, value, contentBytesMax),
+      name: given.name,
+      value: bytes,
       atMs: time.nowMs,
     })
   }
@@ -285,6 +301,7 @@ export class FamilyRun implements TestRun {
 
   async #pass(untilMs: number, isOver: () => boolean): Promise<void> {
     const { time, mocks } = this.#family
+    for (const checking of this.#checks.splice(0)) await checking
     for (let timers = 0; ; timers++) {
       await time.idle()
       if (mocks.hasSuspect) await this.#refuseMisspeltMocks()

@@ -5,7 +5,7 @@ import { sqlPartitionPrefix } from '../../src/platform/staging.ts'
 import { existingRun, runPartitionOf } from '../../src/services/durable/runs/state/rows.ts'
 import type { RunDescription, RunHandle, RunStatus, RunSummary } from '../../src/services/durable/run-types.ts'
 import type { System } from '../../src/services/system.ts'
-import { attempts, backlog, backoff, blockerOf, queueOf, shop } from './fixtures/application.ts'
+import { attempts, backlog, backoff, blockerOf, Go, queueOf, shop } from './fixtures/application.ts'
 import { type Facts, type KindDriver, type OpenTransaction, type Piece, type Site, type Terms } from './site.ts'
 import { moments } from './table.ts'
 
@@ -66,7 +66,7 @@ function runPiece(site: Site, { id, moment, deadlineMs }: Terms, form: RunForm):
         if (key === undefined) return
         await system.runs
           .get(key)
-          .send('go')
+          .send(Go)
           .catch(recoverWith(undefined, 'run-unknown', 'run-ended', 'run-cancelling'))
       }),
     look: () =>

@@ -10,7 +10,8 @@ import type { Engine } from '../../platform/engine.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
 import type { RemoteTarget } from '../../services/compute/client.ts'
 import type { PublishOptions, Topic } from '../../services/coordination/topics/interface.ts'
-import type { RunCallOptions, RunHandle, Runs, StartedRun } from '../../services/durable/run-types.ts'
+import type { MessageDefinition } from '../../services/durable/message-definition.ts'
+import type { RunCallOptions, RunHandle, Runs, SendOptions, StartedRun } from '../../services/durable/run-types.ts'
 import { startableOf, workClient } from '../../services/durable/work/client.ts'
 import { isWork, type Work, type WorkClient } from '../../services/durable/work/interface.ts'
 import type { ThinClient } from '../../services/thin-client.ts'
@@ -149,7 +150,8 @@ function handleOf(key: string, opened: Opened): RunHandle {
       return keyOfText(key)
     },
     result: async (options) => await (await run(options)).result(options),
-    send: async (name, value, options) => await (await run(options)).send(name, value, options),
+    send: async (message: string | MessageDefinition, value?: unknown, options?: SendOptions) =>
+ await (await run(options)).send(message as string, value, options),
     cancel: async (options) => await (await run(options)).cancel(options),
     retry: async (options) => await (await run(options)).retry(options),
     retryUndos: async (options) => await (await run(options)).retryUndos(options),

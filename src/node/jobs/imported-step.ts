@@ -11,6 +11,7 @@ import {
   bodySourceKey,
   type ChildOptions,
   interceptRejectionsKey,
+  type ReceiveOptions,
   runOf,
   sharedByCopies,
   type Step,
@@ -21,6 +22,7 @@ import {
   type UndoOption,
   type WithSource,
 } from '../../services/durable/replay/step.ts'
+import { isMessageDefinition, type MessageDefinition } from '../../services/durable/message-definition.ts'
 import { itemStepName } from '../../services/durable/replay/step-map.ts'
 import { QuickStorage, SavedContext } from '../../os/async-scope.ts'
 import { refusingMethods, stepRunAdvice } from '../../platform/foreign-names.ts'
@@ -63,8 +65,12 @@ step.transaction = (name, database, body, options) =>
   )
 step.sleep = (name: unknown, time?: unknown) =>
   inRun(name as string, (own) => own.sleep(name as string, time as Duration))
-step.receive = (name, schema, options) => inRun(name, (own) => own.receive(name, schema, options))
-step.receiveAny = (name, schemas, options) => inRun(name, (own) => own.receiveAny(name, schemas, options))
+step.receive = (message: string | MessageDefinition, second?: object, third?: ReceiveOptions) =>
+  inRun(isMessageDefinition(message) ? message.name : message, (own) =>
+    own.receive<never>(message as string, second as never, third),
+  )
+step.receiveAny = (name: string, messages: object, options?: ReceiveOptions) =>
+  inRun(name, (own) => own.receiveAny<never>(name, messages as never, options))
 step.createToken = (name, options) => inRun(name, (own) => own.createToken(name, options))
 step.waitForToken = (name, token, schema, options) =>
   inRun(name, (own) => own.waitForToken(name, token, schema, options))

@@ -13,6 +13,7 @@ import type { SqlDatabase } from '../../platform/sql-libraries.ts'
 import type { StartedMany } from '../../platform/start-many.ts'
 import type { RetentionByOutcome } from '../../platform/run-retention.ts'
 import type { Callable, Items, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
+import type { MessageArguments, MessageDefinition, StartMessage } from './message-definition.ts'
 
 /**
  * These options limit how long the caller waits. They never affect the run. Within that time, a call waits for an
@@ -75,14 +76,6 @@ export interface StartOptions extends JobOptions {
    * if that is committed, and only then.
    */
   readonly transaction?: object | undefined
-}
-
-/** The message that a start brings. */
-export interface StartMessage {
-  readonly name: string
-  readonly value?: unknown
-  /** Of the messages with this key, only the first that the run's schema accepts counts. */
-  readonly key?: string | undefined
 }
 
 /** Which starts are throttled together, and how. */
@@ -239,8 +232,13 @@ export interface RunHandle<Result = unknown> extends Foreign<'run'> {
   /**
    * Stores a message for `step.receive`, whether or not the run waits for it yet. If the run is being cancelled, this
    * first waits up to 5 s for it to end or to ask for the message.
-   * @throws CardumenError `run-ended`, `capacity-reached`, `cannot-travel`.
+   * @throws CardumenError `input-refused` if the value does not match the definition; `run-ended`, `capacity-reached`, `cannot-travel`.
    */
+  send<Input>(
+    message: MessageDefinition<Input, unknown>,
+    ...rest: MessageArguments<NoInfer<Input>, SendOptions>
+  ): Promise<void>
+  /** Sends a message by its name alone. Only the run checks the value, and drops it if it does not match. */
   send(name: string, value?: unknown, options?: SendOptions): Promise<void>
   /**
    * Stores a request to cancel, which lets the function clean up.

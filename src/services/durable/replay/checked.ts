@@ -8,8 +8,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { knownSchema } from '../../../base/accepted-values.ts'
 import { invalidOption } from '../../../base/cardumen-error.ts'
 import { isGeneratorFunction } from '../../../base/generator-call.ts'
-import { checked as checkedValue, type Refusal } from '../../../base/schema-check.ts'
-import { fieldOf } from '../../../base/thrown.ts'
+import { checked as checkedValue, isSchema, type Refusal } from '../../../base/schema-check.ts'
 import { copyMarks, schemaOf, setSchema } from './function-flags.ts'
 import { isPlannedTime } from './planned-time.ts'
 
@@ -88,10 +87,6 @@ export function checked<
   // The version of a work is a hash of the text of its functions.
   Object.defineProperties(wrapper, { name: { value: body.name }, toString: { value: () => String(body) } })
   return wrapper as never
-}
-
-function isSchema(value: unknown): boolean {
-  return typeof fieldOf(fieldOf(Object(value) as object, '~standard') ?? {}, 'validate') === 'function'
 }
 
 type Result = StandardSchemaV1.Result<unknown>

@@ -5,6 +5,7 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { excerptOf } from '../../../base/excerpt.ts'
+import { isSchema } from '../../../base/schema-check.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { toUtf8 } from '../../../base/text.ts'
 import { textOf } from '../../../base/thrown.ts'
@@ -34,6 +35,7 @@ import {
 } from '../../../platform/run-defaults.ts'
 import { defaultsIn, type WorkTarget, workTargetOf } from '../../../platform/work-targets.ts'
 import { type Retention } from '../../../platform/run-retention.ts'
+import { isMessageDefinition, type MessageDefinition } from '../message-definition.ts'
 import { type Activity, onActivityKey } from './activities.ts'
 import {
   bodySourceKey,
@@ -240,9 +242,13 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
       ),
     sleep: (name: unknown, time?: unknown) =>
       ask(name as string, () => sleepRequest(name as string, time as Duration | PointInTime)),
-    receive: (name, schema, options) =>
-      ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {})),
-    receiveAny: (name, schemas, options) =>
+    receive(message: string | MessageDefinition, second?: StandardSchemaV1 | ReceiveOptions, third?: ReceiveOptions) {
+      const [name, schema, options] = isMessageDefinition(message)
+        ? [message.name, message.schema, second as ReceiveOptions | undefined]
+        : [message, second as StandardSchemaV1, third]
+      return ask(name, () => receiveRequest(name, new Map([[name, schema]]), false, options ?? {}))
+    },
+    receiveAny: (name: string, schemas: object, options?: ReceiveOptions) =>
       ask(name, () => receiveRequest(name, schemasByName(name, schemas), true, options ?? {})),
     continueAs: (target, ...args) =>
       attempt('continueAs', () => {
@@ -488,9 +494,21 @@ function sleepRequest(name: string, time: Duration | PointInTime | undefined): S
 }
 
 function schemasByName(name: string, schemas: object | undefined): ReceiveRequest['schemas'] {
+  const invalid = refusalOf(name)
+  if (Array.isArray(schemas) && schemas.length > 0 && schemas.every(isMessageDefinition)) {
+    const byName = new Map(schemas.map((each) => [each.name, each.schema]))
+    const twice = schemas.find((each) => byName.get(each.name) !== each.schema)
+    if (twice === undefined) return byName
+    throw invalid(`The message "${twice.name}"`, 'listed with two schemas', 'listed once')
+  }
   const entries = Object.entries(schemas ?? {})
-  if (entries.length > 0 && !Array.isArray(schemas) && !('~standard' in Object(schemas))) return new Map(entries)
-  throw refusalOf(name)('The second argument', 'without names', 'schemas by name, such as { approved: z.string() }')
+  const isByName = !Array.isArray(schemas) && !isSchema(schemas) && !isMessageDefinition(schemas)
+  if (entries.length > 0 && isByName) return new Map(entries)
+  throw invalid(
+    'The second argument',
+    'without names',
+    'a list of definitions, such as [Approved, Refused], or schemas by name, such as { approved: z.string() }',
+  )
 }
 
 function receiveRequest(
@@ -500,9 +518,12 @@ function receiveRequest(
   options: ReceiveOptions,
 ): ReceiveRequest {
   const invalid = refusalOf(name)
-  for (const schema of schemas.values() as Iterable<StandardSchemaV1 | undefined>)
-    if (typeof schema?.['~standard']?.validate !== 'function')
-      throw invalid('The schema', schema, 'a Standard Schema, such as one of zod')
+  for (const schema of schemas.values()) {
+    if (isMessageDefinition(schema))
+      throw invalid('The schema', 'a definition', 'its field "schema". Or write step.receive(Approval)')
+    if (!isSchema(schema)) throw invalid('The schema', schema, 'a Standard Schema, such as one of zod')
+  }
+  if (isSchema(options)) throw invalid('The argument after a definition', 'a schema', 'options, such as { timeoutMs }')
   checkOptions(options, ['timeoutMs'], invalid)
   return { type: 'receive', schemas, isAny, timeoutMs: timeoutOf(name, options.timeoutMs) }
 }

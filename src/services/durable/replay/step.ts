@@ -17,6 +17,7 @@ import type { Tracer } from '../../../platform/tracer.ts'
 import type { Backoff, JobOptions } from '../../../platform/job-options.ts'
 import type { RetentionByOutcome } from '../../../platform/run-retention.ts'
 import type { System } from '../../system.ts'
+import type { MessageDefinition } from '../message-definition.ts'
 import type { Readings } from './function-readings.ts'
 import type { PlainHold } from './plain-effects.ts'
 
@@ -111,6 +112,12 @@ export interface ReceiveOptions {
 export type Received<Schemas extends Readonly<Record<string, StandardSchemaV1>>> = {
   [Name in keyof Schemas]: { readonly name: Name; readonly value: StandardSchemaV1.InferOutput<Schemas[Name]> }
 }[keyof Schemas]
+
+/** What `step.receiveAny` returns for a list of definitions. */
+export type ReceivedOf<Message> =
+  Message extends MessageDefinition<unknown, infer Value, infer Name>
+    ? { readonly name: Name; readonly value: Value }
+    : never
 
 /** The options of a run that another run starts. */
 export interface ChildOptions extends JobOptions {
@@ -229,9 +236,20 @@ export interface Step extends Foreign<'step'> {
   sleep(time: UseInstead<'step.sleep(name, milliseconds)'>): Promise<void>
   /** Waits for a duration or until a point in time, without holding a thread or a process. A replay keeps the first end. */
   sleep(name: string, time: Duration | PointInTime | UseInstead<'milliseconds, such as 60_000'>): Promise<void>
-  /** Takes the oldest message of this name that matches the schema. It drops those that do not, and `describe()` reports them. */
+  /**
+   * Takes the oldest message of this name that matches the schema. It drops those that do not, and `describe()` reports them.
+   * The step has the name of the message.
+   */
+  receive<Value>(message: MessageDefinition<unknown, Value>, options?: ReceiveOptions): Promise<Value>
+  /** The same for a message without a definition. */
   receive<Value>(name: string, schema: StandardSchemaV1<unknown, Value>, options?: ReceiveOptions): Promise<Value>
-  /** Takes the oldest message that has one of the names of `schemas`, and leaves the others. */
+  /** Takes the oldest message that is one of these, and leaves the others. */
+  receiveAny<Message extends MessageDefinition>(
+    name: string,
+    messages: readonly Message[],
+    options?: ReceiveOptions,
+  ): Promise<ReceivedOf<Message>>
+  /** The same for messages without definitions: `schemas` has their names. */
   receiveAny<Schemas extends Readonly<Record<string, StandardSchemaV1>>>(
     name: string,
     schemas: Schemas,

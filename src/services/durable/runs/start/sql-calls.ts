@@ -78,7 +78,7 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
         ...(planned.isKeyDrawn ? { key: drawn } : { startId: drawn }),
         traceContext: undefined,
       }
-      const message = options.message && firstMessageOf(starts.planner, plan, { key: drawn, ...options.message })
+      const message = options.message && firstMessageOf(starts.planner, plan, { key: drawn, ...options.message }).message
       await markInUse()
       const wait = waits.getOrInsertComputed(module, () =>
         untilDeclared(parts, module).finally(() => waits.delete(module)),
@@ -98,7 +98,7 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
     async 'send-json'(write, id) {
       const { key, name, value } = callIn(write) as SendCall
       const run = keyOfText(key)
-      const message = messageOf(starts.planner, { name, value, key: keyOfRow(id) })
+      const { message } = messageOf(starts.planner, { name, value, key: keyOfRow(id) })
       await markInUse()
       return [runPartitionOf(run), stagedMessageOf(run, message)]
     },
