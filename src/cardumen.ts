@@ -293,6 +293,7 @@ export type {
   RunDeletion,
   RunDeletionOptions,
   KeptRun,
+  AwaitedMessage,
   OwedUndo,
   OwedUndoOptions,
   RunHandle,

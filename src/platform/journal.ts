@@ -502,6 +502,7 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly kind: 'suspended'
       readonly wakeAtMs: number | undefined
       readonly messages: readonly string[]
+      readonly notes?: readonly MessageNote[]
       readonly children: readonly string[]
       /** A step waits for its next attempt. */
       readonly isBackingOff?: true
@@ -523,6 +524,15 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly verdict?: RetryVerdict
     }
 )
+
+/** What tools show of an awaited message, beside its name. This is a stored format. */
+export interface MessageNote {
+  readonly name: string
+  /** Set for the answer to a token: the name of the step that waits for it. */
+  readonly callback?: string
+  /** What its schema accepts, as text for people. */
+  readonly type?: string
+}
 
 export type Outcome = Extract<ReplayEnd, { kind: 'done' | 'failed' | 'cancelled' }>
 export type Suspension = Extract<ReplayEnd, { kind: 'suspended' }>

@@ -13,7 +13,7 @@ import { workTargetOf } from '../platform/work-targets.ts'
 import { UndoLedger } from '../services/durable/journal/undo-ledger.ts'
 import { graceMs } from '../services/durable/replay/cleanup.ts'
 import { skipCure } from '../services/durable/replay/skipped-steps.ts'
-import { listOf } from '../services/durable/replay/step-requests.ts'
+import { listOf, unreadText } from '../services/durable/replay/step-requests.ts'
 import { type MessageArguments, type MessageDefinition, withValue } from '../services/durable/message-definition.ts'
 import { checkedValueOf } from '../services/durable/runs/client.ts'
 import { stepsOfJournal, stoppedRun, unreadOf } from '../services/durable/runs/read/inspect.ts'
@@ -323,9 +323,11 @@ export class FamilyRun implements TestRun {
     )
     const where = waits.length === 0 ? 'a step that hangs, or something that is not a step' : waits.join(', ')
     const problems = this.runs.flatMap(({ suspension }) => suspension?.problem ?? [])
+    const inboxes = this.runs.flatMap(({ inbox, outcome }) => (outcome === undefined ? [...inbox.values()] : []))
+    const unread = unreadText(inboxes.flatMap((item) => (item.kind === 'message' ? item.name : [])))
     return new CardumenError(
       'run-stopped',
-      [`The run "${this.key}" ${fact}. It is at ${where}.`, ...problems].join(' '),
+      [`The run "${this.key}" ${fact}. It is at ${where}.`, ...problems, unread].join(' ').trimEnd(),
       {
         hint: 'Send its message with run.send before you await the result, or let a limited time pass with run.skip.',
       },

@@ -179,7 +179,7 @@ describe('the operations of the view Work', slow, () => {
     const keys = ['ask-1', 'ask-2']
     const runs = await Promise.all(keys.map((key) => shop().awaitAnswer.with({ key }).start()))
     await runsOf({ prefix: 'ask-' }, { waiting: 2 })
-    assert.deepEqual((await ask('workRun', { key: 'ask-1' }))?.awaitedMessages, ['answer'])
+    assert.deepEqual((await ask('workRun', { key: 'ask-1' }))?.awaitedMessages, [{ name: 'answer', isCallback: false }])
     const message = { action: 'send', name: 'answer', json: '{"ok":true}' } as const
     for (const wrong of [{ json: '{ok' }, { name: '' }, { keys: numbered('k', 201) }])
       await assert.rejects(ask('workChangeListedRuns', { keys, ...message, ...wrong }), { code: 'input-refused' })

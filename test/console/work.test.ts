@@ -155,6 +155,62 @@ describe('the view Work', withBrowser, () => {
     assertQuiet(page)
   })
 
+  const messageForms = [
+    {
+      locale: 'en-US',
+      send: /^Send a message: /,
+      awaited: 'the message “approval”: boolean',
+      name: 'Name of the message',
+      value: 'Value, as JSON',
+      unknown: 'This name is not awaited now',
+      unread: 'the message “approval”, but has not read “aproval”',
+      dropped: /The run has dropped this value, and goes on waiting\. .*expected boolean/,
+    },
+    {
+      locale: 'es-ES',
+      send: /^Enviar un mensaje: /,
+      awaited: 'el mensaje «approval»: boolean',
+      name: 'Nombre del mensaje',
+      value: 'Valor, en JSON',
+      unknown: 'Ahora no se espera este nombre',
+      unread: 'el mensaje «approval», pero no ha leído «aproval»',
+      dropped: /La ejecución ha descartado este valor, y sigue esperando\. .*expected boolean/,
+    },
+  ]
+  for (const [index, { locale, ...texts }] of messageForms.entries())
+    it(
+      `shows what a run awaits, and what has become of a message, in ${locale}`,
+      index === 0 ? {} : furtherVariant,
+      async () => {
+        const run = await shop()
+          .awaitApproval.with({ key: `approve-${locale}` })
+          .start()
+        await using page = await opened.open(browser, `/work?id=${run.key}`, { locale })
+        const dialog = page.getByRole('dialog')
+        const submit = (): Promise<void> => dialog.getByRole('button').last().click()
+        const card = page.getByRole('region', { name: run.key })
+        await card.getByText(texts.awaited.replace(': boolean', '')).waitFor()
+        await card.getByRole('button', { name: texts.send }).click()
+        await dialog.getByRole('listitem').filter({ hasText: texts.awaited }).waitFor()
+        assert.equal(await dialog.getByLabel(texts.name).inputValue(), 'approval')
+        await dialog.getByLabel(texts.name).fill('aproval')
+        await dialog.getByText(texts.unknown).waitFor()
+        await assertUsable(page)
+        await submit()
+        await card.getByText(texts.unread).waitFor()
+        await card.getByRole('button', { name: texts.send }).click()
+        await dialog.getByLabel(texts.name).fill(' approval ')
+        await dialog.getByText(texts.unknown).waitFor({ state: 'detached' })
+        await submit()
+        await dialog.getByRole('alert').filter({ hasText: texts.dropped }).waitFor()
+        await dialog.getByRole('textbox', { name: texts.value, exact: true }).fill('true')
+        await submit()
+        assert.equal(await run.result(), true)
+        await dialog.waitFor({ state: 'detached' })
+        assertQuiet(page)
+      },
+    )
+
   it('keeps the focus while rows move and pages turn', furtherVariant, async () => {
     const { engine } = system.internals.member
     await storeRuns(engine, numbered('old-', 120), 'done')

@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { z } from 'zod'
-import { defineWork, reportProgress, type RunHandle, type RunStatus, step } from '../../src/cardumen.ts'
+import {
+  defineWork,
+  reportProgress,
+  RetryAfterError,
+  type RunHandle,
+  type RunStatus,
+  step,
+} from '../../src/cardumen.ts'
 import { eventsResponse } from '../../src/http.ts'
 import { fc } from '../support/seeded-properties.ts'
 import { simulated } from './fixtures/start-routes.ts'
@@ -28,6 +35,8 @@ const imports = defineWork('imports', {
     }
     assert.ok(!fails, 'a secret')
   },
+  postpone: () => step('ask', () => Promise.reject(new RetryAfterError('a secret', holdMs, { usesAttempt: false }))),
+  call: async () => await step.waitForToken('paid', await step.createToken('link'), z.unknown()),
   async hurry(count: number) {
     for (let index = 0; index < count; index++) await step('part', ({ system }) => system.sleep(10))
   },
@@ -70,6 +79,30 @@ describe('a watcher', () => {
       ),
       { numRuns: 15 },
     ))
+
+  it('can tell a backoff from a sleep, and gets a callback by the name of its step', () =>
+    simulated(async (system) => {
+      await system.serve(imports)
+      const { run, postpone, call } = system.open(imports)
+      const runs = [
+        await run.start(['sleep']),
+        await run.with({ delayMs: holdMs }).start([]),
+        await run.start(['fail once']),
+        await run.with({ attempts: 2, backoff: { initialMs: holdMs } }).start([], true),
+        await postpone.start(),
+        await call.start(),
+      ]
+      await system.sleep(settleMs)
+      const asleep = { messages: [], children: 0, isDelayed: false }
+      assert.deepEqual(await Promise.all(runs.map(async (each) => (await firstOf(each))?.awaiting)), [
+        asleep,
+        { ...asleep, isDelayed: true },
+        { ...asleep, isBackingOff: true },
+        { ...asleep, isDelayed: true, isBackingOff: true },
+        { ...asleep, isBackingOff: true },
+        { ...asleep, callbacks: ['paid'] },
+      ])
+    }))
 
   it('that comes after a retry does not get the failure that a slow watcher still has to read', () =>
     simulated(async (system) => {

@@ -6,7 +6,7 @@ export const consoleMutants: readonly TestedMutant[] = [
     name: 'console-dialog-sends-unseen-value',
     breaks: 'A reopened message dialog shows an empty field, but sends its earlier text.',
     reverts: 'cec8acac',
-    file: 'src/console/page/work/run-action-buttons.tsx',
+    file: 'src/console/page/work/message-fields.tsx',
     find: "defaultValue={draft.json ?? ''}",
     replace: '',
     test: { file: 'test/console/work.test.ts', title: 'sends a message to the ticked runs' },

@@ -178,6 +178,11 @@ export async function subjectsOf(
       inRun(async (step) => invoke(step, 'waitForToken', 'wait', await step.createToken('token'), state, args[3])),
     'SimulationWorld.clients': (client: object) =>
       inWorld(home, (world) => invoke(world, 'clients', [{ ...client, member: world.names[0], next: nothing }])),
+    // After a definition, the options come second.
+    'Step.receive': (name, ...rest) =>
+      inRun((step) =>
+        invoke(step, 'receive', rest[0] === state ? name : cardumen.defineMessage('step', state), ...rest),
+      ),
     Step: (...args) => inRun((step) => invoke(step, 'apply', undefined, args)),
     'Step.with': (options) => inRun((step) => invoke(step.with(options), 'call', 'child', Mails.send)),
   }

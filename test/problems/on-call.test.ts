@@ -36,6 +36,7 @@ const shop = defineWork('shop', {
   pack: (hangs: boolean) => step('label', () => (hangs ? gate.promise : undefined)),
   wrap: (hangs: boolean) => (hangs ? gate.promise : undefined),
   nap: () => step.sleep('nap', hourMs),
+  approve: () => step.receive('approval', z.boolean()),
   pay: () => step.receive('paid', z.bigint()),
 })
 
@@ -150,6 +151,21 @@ describe('on call', () => {
     const { stdout: audit } = await sandbox.run(['audit', '--json'])
     for (const act of ['sent', 'ran-now']) assert.ok(audit.includes(`"${act}"`), audit)
     assert.match((await sandbox.run(['status'])).stdout, /RELEASE.*\n.* v7/s)
+  })
+
+  it('the shell says what a run awaits, and what has become of a message', slow, async () => {
+    const run = await system.open(shop).approve.with({ key: 'approve' }).start()
+    await waits(run)
+    const misspelt = await sandbox.run(['work', 'send', 'approve', 'aproval', 'true'])
+    assert.equal(misspelt.code, 0)
+    assert.match(misspelt.stderr, /The run awaits "approval"/)
+    const { stdout } = await sandbox.run(['work', 'runs', 'approve'])
+    assert.match(stdout, /awaits +message "approval" \(boolean\), but has not read "aproval"/)
+    const refused = await sandbox.run(['work', 'send', 'approve', ' approval ', '"yes"'])
+    assert.equal(refused.code, 1)
+    assert.match(refused.stderr, /has dropped the message.*expected boolean.*goes on waiting/s)
+    await run.send('approval', true)
+    assert.equal(await run.result(), true)
   })
 
   it('a worker keeps the history', slow, () =>

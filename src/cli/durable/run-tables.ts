@@ -1,6 +1,7 @@
 /** The columns in which `cardumen work runs` shows runs and their steps. */
 import { counted, duration } from '../../admin/units.ts'
 import {
+  awaitedIn,
   retryingText,
   type RunDescription,
   type RunSummary,
@@ -58,12 +59,18 @@ export function attemptText({ attempt, attempts = Infinity }: RunSummary): strin
   return attempts === Infinity ? attempt?.toString() : `${attempt}/${attempts}`
 }
 
-export function awaitedText({ awaiting, retrying, wakeAtMs }: RunSummary): string | undefined {
+export function awaitedText(run: RunSummary & Pick<RunDescription, 'awaitedMessages'>): string | undefined {
+  const { awaiting, retrying, wakeAtMs, awaitedMessages } = run
   if (awaiting === undefined) return undefined
-  const { messages, children, isDelayed } = awaiting
-  const parts = messages?.map((name) => `message ${JSON.stringify(name)}`) ?? ['messages']
+  const { messages, unread, children, isDelayed, isBackingOff } = awaiting
+  const parts = (awaitedMessages ?? awaitedIn(awaiting)).map(
+    ({ name, isCallback, type }) =>
+      `${isCallback ? 'callback' : 'message'} ${JSON.stringify(name)}${type === undefined ? '' : ` (${type})`}`,
+  )
+  if (messages === undefined) parts.push('messages')
   if (children > 0) parts.push(counted(children, 'child run'))
-  if (retrying !== undefined) parts.push('its next attempt')
+  if (retrying !== undefined || isBackingOff === true) parts.push('its next attempt')
+  if (unread !== undefined) parts.push(`but has not read ${unread.map((name) => JSON.stringify(name)).join(' or ')}`)
   if (parts.length > 0) return parts.join(', ')
   if (isDelayed) return 'its start'
   return wakeAtMs === undefined ? undefined : 'a timer'

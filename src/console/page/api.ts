@@ -19,10 +19,13 @@ export interface Answer<Result> {
   readonly failure?: Failure | undefined
 }
 
-export class RequestFailed extends Error {
-  readonly failure: Failure
+/** `lead` is a sentence in the page's language. The rest is English. */
+export type ShownFailure = Failure & { readonly lead?: string }
 
-  constructor(failure: Failure) {
+export class RequestFailed extends Error {
+  readonly failure: ShownFailure
+
+  constructor(failure: ShownFailure) {
     super(failure.message)
     this.failure = failure
   }

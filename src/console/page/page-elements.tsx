@@ -3,6 +3,7 @@ import type { ComponentChildren, InputHTMLAttributes, JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { visibleLines } from '../../base/safe-text.ts'
 import type { Failure } from '../../http/http-failure.ts'
+import type { ShownFailure } from './api.ts'
 import { addressOf, type Parameters, parameter } from './page-address.ts'
 import { words } from './page-language.ts'
 import './parts.css'
@@ -217,10 +218,11 @@ export function Copyable({ children: text }: { readonly children: string }): JSX
   )
 }
 
-export function Problem({ failure }: { readonly failure: Failure }): JSX.Element {
+export function Problem({ failure }: { readonly failure: ShownFailure }): JSX.Element {
   return (
     <p class="notice bad" role="alert">
-      <code>{visible(failure.code)}</code> <span lang="en">{visible([failure.message, failure.hint].join(' '))}</span>
+      <code>{visible(failure.code)}</code> {failure.lead !== undefined && `${failure.lead} `}
+      <span lang="en">{visible([failure.message, failure.hint].join(' '))}</span>
       {failure.executed !== 'no' && ` (${t.ran}: ${t.executed[failure.executed]})`}
     </p>
   )

@@ -3,10 +3,13 @@ import { messageOf } from '../../base/thrown.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
 import type { KeptRun, UnchangedRun } from '../../services/durable/run-types.ts'
 
-export type Reason = UnchangedRun['reason'] | Exclude<KeptRun['reason'], 'fork' | 'shared' | 'ancestor'> | 'removed'
+export type Reason =
+  UnchangedRun['reason'] | Exclude<KeptRun['reason'], 'fork' | 'shared' | 'ancestor'> | 'removed' | 'malformed'
 export interface Unchanged {
   readonly reason: Reason
   readonly canForce?: boolean
+  /** For `malformed`: what the run's schema has said of the message. */
+  readonly detail?: string | undefined
 }
 /** The answer to one change. A text is the key of a fork. */
 export type ChangeAnswer = true | string | Unchanged

@@ -84,7 +84,9 @@ export function oneRunOperations({ system }: ConsoleContext) {
           continued: continued && { ...continued, input: longText(continued.input) },
           messageCount: messages.length,
           messages: messages.slice(0, messagesMax).map(({ name, value }) => ({ name, value: shortText(value) })),
-          awaitedMessages: state.kind === 'waiting' ? (state.messages ?? []) : [],
+          awaitedMessages: (outline.awaitedMessages ?? []).map((each) =>
+            each.type === undefined ? each : { ...each, type: problemText(each.type) ?? '' },
+          ),
           failedAttempts: failures?.latest ?? [],
           steps: {
             number: start / rowsPerPage + 1,

@@ -8,6 +8,7 @@ import { keyOfText } from '../../platform/run-keys.ts'
 import type { Exclusion } from '../../services/durable/run-types.ts'
 import type { System } from '../../services/system.ts'
 import { type ChangeAnswer, countUnchanged, type Outcome } from './many-changes.ts'
+import { problemText } from './value-text.ts'
 import { Deletion } from '../../services/durable/runs/client.ts'
 
 export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos', 'delete'] as const
@@ -38,6 +39,7 @@ export function exclusionsOf(action: RunAction['action'], include?: readonly Exc
 
 /**
  * Checks the action once, and returns the function that applies it to a run.
+ * @param unless - set for a change of many runs. That does not wait for each run to check its message.
  * @throws CardumenError `input-refused`.
  */
 export function actorOf(
@@ -52,18 +54,21 @@ export function actorOf(
   if (action === 'retryUndos' || action === 'waiveUndos')
     return (key) => changeQuietly(runs, key, { undos: { action, step: given.name, occurrence } })
   if (action === 'delete') return (key) => deleteRun(internals, key, given.waiveUndos === true)
-  if (name === '')
+  if ((action === 'send' ? name.trim() : name) === '')
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork')
     return async (key) =>
       (await internals.runs.previewExclusion(key, unless ?? [])) ??
       (await runs.get(key).fork(name, { occurrence, force })).key
   const value = valueOf(json)
+  const isForOne = unless === undefined
   return (key) =>
-    runs
-      .get(key)
-      .send(name, value)
-      .then(() => true as const, unlessEnded)
+    internals.runs
+      .sendManually(key, { name, value, awaitsVerdict: isForOne })
+      .then(
+        ({ refusal }) => refusal === undefined || ({ reason: 'malformed', detail: problemText(refusal) } as const),
+        unlessEnded,
+      )
 }
 
 /** One search finds the descendants of all the runs. Adds them to the outcome. */

@@ -151,7 +151,7 @@ function handleOf(key: string, opened: Opened): RunHandle {
     },
     result: async (options) => await (await run(options)).result(options),
     send: async (message: string | MessageDefinition, value?: unknown, options?: SendOptions) =>
- await (await run(options)).send(message as string, value, options),
+      await (await run(options)).send(message as string, value, options),
     cancel: async (options) => await (await run(options)).cancel(options),
     retry: async (options) => await (await run(options)).retry(options),
     retryUndos: async (options) => await (await run(options)).retryUndos(options),

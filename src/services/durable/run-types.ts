@@ -545,9 +545,18 @@ export interface RunSummary {
   readonly awaiting?: {
     /** The names of the messages. Undefined if they are too many to list. */
     readonly messages: readonly string[] | undefined
+    /** The names of the steps that wait for the answers to tokens, if there are any. */
+    readonly callbacks?: readonly string[]
+    /**
+     * Set if it awaits a message or a callback while messages with other names lie unread: the names of the oldest 16.
+     * They are early, or misspelt.
+     */
+    readonly unread?: readonly string[]
     readonly children: number
     /** The whole run waits for its first or next attempt. */
     readonly isDelayed: boolean
+    /** A step or the whole run has failed or postponed itself, and waits for its next attempt. Unset for a sleep. */
+    readonly isBackingOff?: true
   }
   /** Why the run cannot continue, as text for people. After its end, `describe` says here what it left unread or unfinished. */
   readonly problem?: string
@@ -592,12 +601,23 @@ export interface RunDescription extends RunSummary {
   readonly steps: readonly StepDescription[]
   /** Set if `stepsLimit` has left steps out. Pass it as `stepsAfter`. */
   readonly stepsCursor?: string
+  /** Set if it awaits messages or callbacks: what a sender must know of each. */
+  readonly awaitedMessages?: readonly AwaitedMessage[]
   /** The messages that it has not received, oldest first. */
   readonly messages: readonly { readonly name: string; readonly value: unknown; readonly sentAtMs: number }[]
   /** Set if it has dropped messages, or answers to tokens, that did not match their schemas. */
   readonly refusedMessages?: { readonly count: number; readonly lastReason: string }
   /** Whether a request to cancel is stored, and the run has not ended yet. */
   readonly isCancelling: boolean
+}
+
+/** A message that a run waits for. */
+export interface AwaitedMessage {
+  /** For a callback, the name of the step that waits for its token. */
+  readonly name: string
+  readonly isCallback: boolean
+  /** What its schema accepts, as text for people, such as `boolean`. Unset if the schema does not tell, and after the first 8. */
+  readonly type?: string
 }
 
 /** One recorded step of a run. */
@@ -855,6 +875,15 @@ export interface LogLine extends CountedLine {
   readonly level: LogLevel
   /** Without the secrets of Cardumen, and without control characters other than line feeds and tabs. */
   readonly text: string
+}
+
+/** Like `awaitedMessages` of a description, without the types. */
+export function awaitedIn(awaiting: RunSummary['awaiting']): AwaitedMessage[] {
+  const { messages = [], callbacks = [] } = awaiting ?? {}
+  return [
+    ...messages.map((name) => ({ name, isCallback: false })),
+    ...callbacks.map((name) => ({ name, isCallback: true })),
+  ]
 }
 
 export function retryingText({ step, failures, failure }: NonNullable<RunSummary['retrying']>): string {

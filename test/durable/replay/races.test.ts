@@ -164,7 +164,7 @@ describe('a race', () => {
     assert.partialDeepStrictEqual(await run.executeFor(0), { kind: 'suspended', messages: ['yes', 'no'] })
     assert.deepEqual(resultOf(await run.finish()), [
       { name: 'no', value: -2 },
-      'No message "yes" or "no" came within 50 ms.',
+      'No message "yes" or "no" came within 50 ms. The run has unread messages: "other".',
     ])
   })
 

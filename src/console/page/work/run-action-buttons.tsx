@@ -1,9 +1,11 @@
 /** The buttons that change runs: one, the ticked ones, a group, or all that match. */
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect } from 'preact/hooks'
+import type { AwaitedMessage } from '../../../services/durable/run-types.ts'
 import type { RunAction } from '../../work/run-actions.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { counted, words } from '../page-language.ts'
+import { MessageFields } from './message-fields.tsx'
 
 export type Action = RunAction['action']
 
@@ -55,8 +57,6 @@ const t = words(
       retry: 'Force the retry of runs whose cleanup may have undone earlier steps',
       fork: 'Force it, even if earlier steps may have been undone',
     },
-    message: 'Name of the message',
-    value: 'Value, as JSON (optional)',
     step: 'Name of the step',
     occurrence: 'Which of the steps with that name',
   },
@@ -109,8 +109,6 @@ const t = words(
       retry: 'Forzar el reintento de las ejecuciones cuya limpieza pudo deshacer pasos anteriores',
       fork: 'Forzar, aunque se hayan podido deshacer pasos anteriores',
     },
-    message: 'Nombre del mensaje',
-    value: 'Valor, en JSON (opcional)',
     step: 'Nombre del paso',
     occurrence: 'Cuál de los pasos con ese nombre',
   },
@@ -123,8 +121,10 @@ export function actionTitle(action: Action, count: number | undefined): string {
 }
 
 export function ActionButton(props: {
-  /** Its `name` and `occurrence` are suggestions for a message, or for a fork of many runs. */
+  /** Its `name` and `occurrence` are suggestions for a fork of many runs. */
   readonly of: RunAction
+  /** For a message: what the runs wait for. The form suggests the first. */
+  readonly awaited?: readonly AwaitedMessage[]
   /** The number of selected runs. Unset on the button of a single run. */
   readonly count?: number
   /** More runs may match than were counted. */
@@ -137,17 +137,18 @@ export function ActionButton(props: {
   readonly children?: ComponentChildren
   run(action: RunAction): Promise<string | void>
 }): JSX.Element {
-  const { count, subject } = props
+  const { count, subject, awaited = [] } = props
   const { action, descendants = false } = props.of
   const ofOne = descendants ? t.onlyDescendants : t.one[action]
   const text = count === undefined ? ofOne : t.many[action](t.runs(count) + (props.isCut === true ? t.orMore : ''))
   // The dialog keeps the fields and the `run` callback of the render that opened it, so both use the same draft.
-  const draft = { ...props.of }
+  const draft = { ...props.of, ...(action === 'send' && { name: awaited[0]?.name }) }
   const says = (
     <>
       {props.children}
       <p>{t.says[action]}</p>
-      {(action === 'send' || (action === 'fork' && count !== undefined)) && <Fields draft={draft} />}
+      {action === 'send' && <MessageFields draft={draft} awaited={awaited} />}
+      {action === 'fork' && count !== undefined && <StepFields draft={draft} />}
       {(action === 'fork' || (action === 'retry' && count !== undefined)) && (
         <Checkbox draft={draft} name="force" label={t.force[action]} />
       )}
@@ -190,39 +191,30 @@ function Checkbox({
   )
 }
 
-function Fields({ draft }: { readonly draft: { -readonly [Name in keyof RunAction]: RunAction[Name] } }): JSX.Element {
-  const isMessage = draft.action === 'send'
+function StepFields({
+  draft,
+}: {
+  readonly draft: { -readonly [Name in keyof RunAction]: RunAction[Name] }
+}): JSX.Element {
   return (
     <div class="work-fields">
       <label>
-        {isMessage ? t.message : t.step}
+        {t.step}
         <input
           defaultValue={draft.name ?? ''}
           spellcheck={false}
           onInput={({ currentTarget }) => (draft.name = currentTarget.value)}
         />
       </label>
-      {isMessage ? (
-        <label>
-          {t.value}
-          <textarea
-            rows={4}
-            defaultValue={draft.json ?? ''}
-            spellcheck={false}
-            onInput={({ currentTarget }) => (draft.json = currentTarget.value)}
-          />
-        </label>
-      ) : (
-        <label>
-          {t.occurrence}
-          <input
-            type="number"
-            min={1}
-            defaultValue={String(draft.occurrence ?? 1)}
-            onInput={({ currentTarget }) => (draft.occurrence = Number(currentTarget.value || 1))}
-          />
-        </label>
-      )}
+      <label>
+        {t.occurrence}
+        <input
+          type="number"
+          min={1}
+          defaultValue={String(draft.occurrence ?? 1)}
+          onInput={({ currentTarget }) => (draft.occurrence = Number(currentTarget.value || 1))}
+        />
+      </label>
     </div>
   )
 }

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { Unchanged } from '../../work/many-changes.ts'
 import type { RunAction } from '../../work/run-actions.ts'
 import { adjust, parameter } from '../page-address.ts'
-import { ask, type ResultOf, useQuery } from '../api.ts'
+import { ask, RequestFailed, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { duration, number, terms, time, words } from '../page-language.ts'
 import { Facts, Link, Text } from '../page-elements.tsx'
@@ -233,11 +233,21 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
   const change = async (action: RunAction): Promise<string | undefined> => {
     const answer = await ask('workChangeRun', { key, ...action })
     const refusal = typeof answer === 'object' ? answer : undefined
+    // This keeps the form open, for another value.
+    if (refusal?.reason === 'malformed')
+      throw new RequestFailed({
+        code: 'input-refused',
+        lead: `${reasonText('malformed')}.`,
+        message: refusal.detail ?? '',
+        executed: 'no',
+      })
     setUnchanged(refusal)
     if (action.action === 'delete' && refusal === undefined) adjust({ id: '' })
     return refusal && `${t.unchanged} ${reasonText(refusal.reason)}.`
   }
-  const button = (of: RunAction): JSX.Element => <ActionButton of={of} subject={key} run={change} />
+  const button = (of: RunAction): JSX.Element => (
+    <ActionButton of={of} subject={key} awaited={awaitedMessages} run={change} />
+  )
   const lastResort = (text: string, says: string, action: RunAction): JSX.Element => (
     <ChangeButton title={`${text}: ${key}`} says={says} isDangerous={action.force === true} run={() => change(action)}>
       {text}
@@ -252,7 +262,7 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
         button({ action: 'retry' })}
       {state === 'stopped' && lastResort(t.skip, `${t.skipSays} ${retrySays}`, { action: 'retry', skipUnasked: true })}
       {run.canRunNow && button({ action: 'runNow' })}
-      {isOpen && run.program === undefined && button({ action: 'send', name: awaitedMessages[0] })}
+      {isOpen && run.program === undefined && button({ action: 'send' })}
       {isOpen && state !== 'stopped' && !isCancelling && button({ action: 'cancel' })}
       {isOpen && (isStuck || isCancelling) && lastResort(t.force, t.forceSays, { action: 'cancel', force: true })}
       {!isOpen &&

@@ -1,6 +1,6 @@
 /** The texts and signs that the list of runs and the card of one run share. */
 import type { JSX } from 'preact'
-import type { RunSummary } from '../../../services/durable/run-types.ts'
+import { awaitedIn, type RunSummary } from '../../../services/durable/run-types.ts'
 import { counted, number, words } from '../page-language.ts'
 import { Badge, type Tone } from '../page-elements.tsx'
 
@@ -21,6 +21,8 @@ export const runWords = words(
     awaiting: 'Awaits',
     awaited: {
       message: (name: string) => `the message “${name}”`,
+      callback: (step: string) => `the callback of “${step}”`,
+      unread: (names: readonly string[]) => `but has not read “${names.join('” or “')}”`,
       messages: 'messages',
       children: (count: number) => counted(count, 'child run'),
       attempt: 'its next attempt',
@@ -44,6 +46,8 @@ export const runWords = words(
     awaiting: 'Espera',
     awaited: {
       message: (name: string) => `el mensaje «${name}»`,
+      callback: (step: string) => `la respuesta externa de «${step}»`,
+      unread: (names: readonly string[]) => `pero no ha leído «${names.join('» ni «')}»`,
       messages: 'mensajes',
       children: (count: number) => counted(count, 'ejecución hija', 'ejecuciones hijas'),
       attempt: 'su siguiente intento',
@@ -74,10 +78,14 @@ export function attemptText({ attempt, attempts }: Pick<RunSummary, 'attempt' | 
 export function awaitedText(run: Pick<RunSummary, 'awaiting' | 'retrying' | 'wakeAtMs'>): string | undefined {
   if (run.awaiting === undefined) return undefined
   const { awaited } = runWords
-  const { messages, children, isDelayed } = run.awaiting
-  const parts = messages?.map(awaited.message) ?? [awaited.messages]
+  const { messages, unread, children, isDelayed, isBackingOff } = run.awaiting
+  const parts = awaitedIn(run.awaiting).map(({ name, isCallback }) =>
+    awaited[isCallback ? 'callback' : 'message'](name),
+  )
+  if (messages === undefined) parts.push(awaited.messages)
   if (children > 0) parts.push(awaited.children(children))
-  if (run.retrying !== undefined) parts.push(awaited.attempt)
+  if (run.retrying !== undefined || isBackingOff === true) parts.push(awaited.attempt)
+  if (unread !== undefined) parts.push(awaited.unread(unread))
   if (parts.length > 0) return parts.join(', ')
   if (isDelayed) return awaited.start
   return run.wakeAtMs === undefined ? undefined : awaited.timer

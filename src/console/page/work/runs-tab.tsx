@@ -1,6 +1,7 @@
 /** The tab Runs: counts by state, which also filter; failures by error; the list; and changes of a selection. */
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { type AwaitedMessage, awaitedIn } from '../../../services/durable/run-types.ts'
 import type { RunFilter } from '../../work/run-matches.ts'
 import { addressOf, adjust, parameter } from '../page-address.ts'
 import { ask, type ResultOf, useQuery, useSteady } from '../api.ts'
@@ -326,6 +327,7 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
           key={action}
           of={{ action, ...(action === 'fork' && runs.failures[0]?.step) }}
           count={keys.length}
+          awaited={awaitedBy(allowing)}
           run={async (given) => {
             const outcome = await ask('workChangeListedRuns', { keys, include: includedIn(runs), ...given })
             ticks.set(all, false)
@@ -358,6 +360,7 @@ function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs
       of={{ action, ...(action === 'fork' && runs.failures[0]?.step) }}
       count={count}
       isCut={runs.isCut}
+      awaited={awaitedBy(runs.rows)}
       run={async (given) =>
         outcomeText(
           await ask('workChangeRuns', {
@@ -463,6 +466,13 @@ function Name({ text }: { readonly text: string }): JSX.Element {
       <Text>{text}</Text>
     </span>
   )
+}
+
+/** The most common names come first. */
+function awaitedBy(runs: readonly Run[]): AwaitedMessage[] {
+  const all = runs.flatMap(({ awaiting }) => awaitedIn(awaiting))
+  const groups = [...Map.groupBy(all, ({ name }) => name).values()].sort((left, right) => right.length - left.length)
+  return groups.flatMap((same) => same.slice(0, 1))
 }
 
 function waitText(run: Run): string {

@@ -43,6 +43,7 @@ const t = words(
       forked: 'The run was already started again, or its parent or child was',
       ended: 'The run has already ended',
       removed: 'The run no longer exists',
+      malformed: 'The run has dropped this value, and goes on waiting',
       'under-way': 'The run is already under way',
       'no-worker': 'No live member can take the run: start one that has its code, or finish the upgrade',
       'cleaned-up': 'The run’s cleanup may have undone earlier steps: if it has not, force the retry',
@@ -93,6 +94,7 @@ const t = words(
       forked: 'Ya se repitió la ejecución, la que la inició o una hija',
       ended: 'La ejecución ya ha terminado',
       removed: 'La ejecución ya no existe',
+      malformed: 'La ejecución ha descartado este valor, y sigue esperando',
       'under-way': 'La ejecución ya está en marcha',
       'no-worker':
         'Ningún miembro activo puede tomar la ejecución: inicie uno que tenga su código, o termine la actualización',

@@ -36,6 +36,7 @@ import {
   labelOf,
   type ReceiveRequest,
   stepKey,
+  unreadText,
 } from './step-requests.ts'
 import { retryAdviceOf } from './retry-errors.ts'
 import { RunValues } from './run-values.ts'
@@ -695,9 +696,12 @@ export class LiveSteps {
     }
     this.#beginReceive(step, request, nowMs)
     if (dueMsOf(step) > nowMs) return
+    const others = [...this.#messages.values()].flatMap(({ message: { name }, isTaken }) =>
+      isTaken || schemas.has(name) ? [] : name,
+    )
     const message =
       token === undefined
-        ? `No message "${[...schemas.keys()].join('" or "')}" came within ${timeoutMs} ms.`
+        ? `No message "${[...schemas.keys()].join('" or "')}" came within ${timeoutMs} ms. ${unreadText(others)}`.trimEnd()
         : `The token of ${labelOf(step.identity)} was not completed in time.`
     const awaited = token && { token: token.id, messageName: token.messageName, expiresAtMs: token.expiresAtMs }
     this.#fail(step, new CardumenError('timed-out', message), awaited && { awaited })

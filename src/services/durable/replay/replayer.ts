@@ -41,6 +41,7 @@ import type { System } from '../../system.ts'
 import { cancellationId, hasEffect, idOf, outcomeKeyOf } from '../journal/entries.ts'
 import { RecordedSteps } from './recorded-steps.ts'
 import { AttemptTimer } from './attempt-timer.ts'
+import { notesOnMessages } from './awaited-messages.ts'
 import { Cleanup, graceMs } from './cleanup.ts'
 import {
   afterCleanup,
@@ -1150,12 +1151,14 @@ export class Replayer {
   }
 
   #suspension(wakeAtMs: number): Suspension {
-    const messages = [...this.#live.waiting].filter(this.#listenerTest()).flatMap(messagesOf)
+    const listeners = [...this.#live.waiting].filter(this.#listenerTest())
+    const notes = notesOnMessages(listeners, this.redaction)
     return {
       kind: 'suspended',
       entries: this.#writer.takeUnsent(),
       wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs,
-      messages: [...new Set(messages)],
+      messages: [...new Set(listeners.flatMap(messagesOf))],
+      ...(notes.length > 0 && { notes }),
       children: [...this.#awaitedChildren(this.#isShielding), ...this.#live.stoppingChildren],
       ...(this.#live.waiting.values().some(isBackingOff) && { isBackingOff: true }),
     }

@@ -54,7 +54,7 @@ import {
 } from './step.ts'
 import { type AllInput, newInput, type RaceTracker, trackerKey, trackMap } from './races.ts'
 import { type Mapper, mapSteps } from './step-map.ts'
-import { parseToken, type Token } from './token-text.ts'
+import { isAnswerName, parseToken, type Token } from './token-text.ts'
 
 const nameLengthMax = 256
 /** The usual limit for idempotency keys. */
@@ -321,6 +321,12 @@ export function listOf(labels: readonly string[], separator = ', '): string {
   return labels.slice(0, labelsShownMax).join(separator) + (more > 0 ? ` and ${more} more` : '')
 }
 
+/** The sentence about the messages with these names, for a run that has waited for another. Empty without any. */
+export function unreadText(names: Iterable<string>): string {
+  const quoted = [...new Set(names)].filter((name) => !isAnswerName(name)).map((name) => JSON.stringify(name))
+  return quoted.length === 0 ? '' : `The run has unread messages: ${listOf(quoted)}.`
+}
+
 function checkName(name: unknown): void {
   if (typeof name === 'string' && name !== '' && name.length <= nameLengthMax && name.isWellFormed()) return
   const order =
@@ -520,7 +526,11 @@ function receiveRequest(
   const invalid = refusalOf(name)
   for (const schema of schemas.values()) {
     if (isMessageDefinition(schema))
-      throw invalid('The schema', 'a definition', 'its field "schema". Or write step.receive(Approval)')
+      throw invalid(
+        'The schema',
+        'a definition',
+        'a schema. A definition takes the place of the name, as in step.receive(Approval)',
+      )
     if (!isSchema(schema)) throw invalid('The schema', schema, 'a Standard Schema, such as one of zod')
   }
   if (isSchema(options)) throw invalid('The argument after a definition', 'a schema', 'options, such as { timeoutMs }')

@@ -43,6 +43,11 @@ export function spareAnswer(): CardumenError {
   return new CardumenError('callback-used', message, { executed: 'unknown' })
 }
 
+/** Whether this is the `messageName` of a token. */
+export function isAnswerName(name: string): boolean {
+  return /^token [\da-f]{40}$/.test(name)
+}
+
 /** Undefined if the text does not have the form of a token. */
 export function parseToken(text: unknown): Token | undefined {
   const parts = typeof text === 'string' ? shape.exec(text) : null

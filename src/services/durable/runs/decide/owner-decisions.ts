@@ -274,9 +274,13 @@ function suspendedState(end: Suspension, nowMs: number): StoredState {
 }
 
 export function waitingState(by: 'release' | 'delay', end: Suspension): StoredState {
-  const { wakeAtMs, messages, children, problem, isParked } = end
+  const { wakeAtMs, messages, notes, children, problem, isParked, isBackingOff } = end
   const names = [...new Set(messages)]
-  const awaited = { messages: names.length > awaitedNamesMax ? undefined : names, children: children.length }
+  const awaited = {
+    ...(names.length > awaitedNamesMax ? { messages: undefined } : { messages: names, ...(notes && { notes }) }),
+    children: children.length,
+    ...(isBackingOff && { isBackingOff }),
+  }
   if (isParked) return enter.waiting(by, wakeAtMs, { ...awaited, isParked })
   return enter.waiting(by, wakeAtMs, problem === undefined ? awaited : { ...awaited, doubt: problem })
 }

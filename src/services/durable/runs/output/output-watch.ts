@@ -5,6 +5,7 @@ import { engineOutage } from '../../../../base/temporary-errors.ts'
 import { sleep } from '../../../../kernel/sleep.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import { headPart } from '../state/output-rows.ts'
+import { sentPrefix } from '../state/run-parts.ts'
 import type { Endings } from '../end/run-endings.ts'
 
 const retryDelayMs = 200
@@ -16,7 +17,7 @@ export class OutputWatch {
   readonly #endings: Endings
   readonly #key: string
   readonly #pauseMs: number
-  readonly #parts: readonly (string | undefined)[]
+  readonly #parts: (string | undefined)[]
   readonly #listeners = new Set<() => void>()
   #active: { readonly stopper: SignalSource; readonly awaited: Set<string> } | undefined
 
@@ -41,6 +42,13 @@ export class OutputWatch {
     }
     const { stopper, awaited } = this.#active
     if (!awaited.has(runId)) void this.#awaitEnd(runId, awaited, stopper.signal)
+  }
+
+  /** From now on, a message for the run counts too. One that the run does not await changes only its inbox. */
+  includeMessages(): void {
+    if (this.#parts.includes(sentPrefix)) return
+    this.#parts.push(sentPrefix)
+    if (this.#active !== undefined) void this.#watch(sentPrefix, this.#active.stopper.signal)
   }
 
   remove(listener: () => void): void {

@@ -16,6 +16,7 @@ import { request } from '../../../../store/engine-request.ts'
 import type { RunStatus, WatchRunOptions } from '../../run-types.ts'
 import type { Endings } from '../end/run-endings.ts'
 import { statusOf } from '../read/inspect.ts'
+import { isAwaitingMessage } from '../read/run-waits.ts'
 import { findRun } from '../read/stored-keys.ts'
 import { readKeptOutcome } from '../state/run-removal.ts'
 import { runIdOf, unknownRun } from '../state/rows.ts'
@@ -63,6 +64,7 @@ class SharedStatus {
     this.#nextAtMs = member.clock.now() + readPauseMs
     const { changes } = this.watch.counts
     const run = await find()
+    if (isAwaitingMessage(run.row)) this.watch.includeMessages()
     const status = await statusOf(member.engine, run)
     const wakeAtMs = status.state === 'waiting' ? status.wakeAtMs : undefined
     return { key: run.key, runId: runIdOf(run.row), isFinal: isFinal(run), bytes: encode(status), wakeAtMs, changes }

@@ -49,6 +49,7 @@ import { type Criteria, criteriaOf, readVerdict, type Verdict } from './run-filt
 import { pagesOfRuns } from './run-pages.ts'
 import { Pauses } from './pauses.ts'
 import { queueFieldOf } from './queue-of-run.ts'
+import { awaitedMessagesOf, awaitingOf, isAwaitingMessage, unreadFieldOf } from './run-waits.ts'
 import { searchPages } from './run-search.ts'
 import { readSteps, shown, type StepRange } from './step-pages.ts'
 import { readableRunsNamed } from './stored-keys.ts'
@@ -204,6 +205,7 @@ export async function outlineOf(
     ...(hasEnded(state) && { [state.kind === 'done' ? 'result' : 'error']: shown(state.value) }),
     ...(!hasEnded(state) && failures?.error !== undefined && { error: shown(failures.error) }),
     versions,
+    ...(isAwaitingMessage(run.row) && { awaitedMessages: awaitedMessagesOf(run.row) }),
     messages: inbox.items
       .filter((item) => item.kind === 'message')
       .map(({ name, value, atMs }) => ({ name, value: shown(value), sentAtMs: atMs })),
@@ -218,7 +220,8 @@ export async function outlineOf(
 /** What anyone who may see the run's events may know of it. @throws CardumenError `run-unknown`. */
 export async function statusOf(engine: Engine, run: StoredRun): Promise<RunStatus> {
   if (run.row.isBeingRemoved === true) throw unknownRun()
-  const { state, startedAtMs, endedAtMs, wakeAtMs, attempt, attempts, awaiting } = summaryOf(run)
+  const summary = { ...summaryOf(run), ...(await unreadFieldOf(engine, run)) }
+  const { state, startedAtMs, endedAtMs, wakeAtMs, attempt, attempts, awaiting } = summary
   const progress = run.row.hasOutput && (await reportedProgressOf(engine, run.key))
   const fields = Object.entries({ endedAtMs, wakeAtMs, attempt, attempts, awaiting, progress })
   return { state, startedAtMs, ...Object.fromEntries(fields.filter(([, value]) => value !== undefined)) }
@@ -252,11 +255,12 @@ async function problemFieldsOf(
   engine: Engine,
   run: StoredRun,
   problemOf: ProblemOf,
-): Promise<Partial<Holdup> & Pick<RunSummary, 'retrying'>> {
+): Promise<Partial<Holdup> & Pick<RunSummary, 'retrying' | 'awaiting'>> {
   const problem = (await problemOf(run.row)) ?? cutOffProblemOf(run.row)
-  if (problem !== undefined) return { problem }
+  const unread = await unreadFieldOf(engine, run)
+  if (problem !== undefined) return { problem, ...unread }
   const retrying = await retryingOf(engine, run)
-  return { ...(await holdupOf(engine, run, problemOf)), ...(retrying && { retrying }) }
+  return { ...(await holdupOf(engine, run, problemOf)), ...(retrying && { retrying }), ...unread }
 }
 
 async function readableInbox(engine: Engine, key: string): Promise<{ items: InboxItem[]; problem?: string }> {
@@ -402,6 +406,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
   const { module, functionName, state, startedAtMs, deadlineAtMs, parent, retries, failures } = row
   const job = row.job ?? row.formerJob
   const laterKey = laterKeyOf(row)
+  const awaiting = awaitingOf(row)
   return {
     key,
     module,
@@ -412,13 +417,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
     ...(state.kind === 'waiting' &&
       state.wakeAtMs !== undefined &&
       row.delayMs !== Infinity && { wakeAtMs: state.wakeAtMs }),
-    ...(state.kind === 'waiting' && {
-      awaiting: {
-        messages: state.messages,
-        children: state.children,
-        isDelayed: isDelayed(row) || row.delayMs === Infinity,
-      },
-    }),
+    ...(awaiting && { awaiting }),
     ...(state.kind === 'ready' && state.isTimed === true && { wakeAtMs: state.sinceMs }),
     ...(state.kind === 'running' && { member: memberOf(state.owner) }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
@@ -444,6 +443,8 @@ export interface SavedRun
   extends Pick<RunHistory, 'key' | 'input' | 'journal' | 'attempt' | 'attempts' | 'startedAtMs' | 'hasPlainCleanups'> {
   readonly module: string
   readonly carried?: Uint8Array | undefined
+  /** All its steps wait, so the code that has recorded them had no step left to begin. */
+  readonly isAsleep?: true
   /** The function that the run is in, which `step.continueAs` changes. */
   readonly functionName: string
 }
@@ -501,7 +502,9 @@ export async function savedRunWith(
   const journal: JournalEntry[] = []
   for (const entry of entries)
     journal.push('value' in entry ? { ...entry, value: await contents.load(entry.value) } : entry)
-  return { ...head, input: await contents.load(input), journal }
+  const { state } = row
+  const isAsleep = state.kind === 'waiting' && (state.trouble ?? state.doubt ?? state.isParked) === undefined
+  return { ...head, input: await contents.load(input), journal, ...(isAsleep && !isDelayed(row) && { isAsleep }) }
 }
 
 /** Those of the runs whose cancellation runs undos. A stopped run ends without its code. */

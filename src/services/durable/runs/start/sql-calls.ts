@@ -78,7 +78,8 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
         ...(planned.isKeyDrawn ? { key: drawn } : { startId: drawn }),
         traceContext: undefined,
       }
-      const message = options.message && firstMessageOf(starts.planner, plan, { key: drawn, ...options.message }).message
+      const message =
+        options.message && firstMessageOf(starts.planner, plan, { key: drawn, ...options.message }).message
       await markInUse()
       const wait = waits.getOrInsertComputed(module, () =>
         untilDeclared(parts, module).finally(() => waits.delete(module)),

@@ -10,7 +10,7 @@ import type { Address } from '../../../../base/identifiers.ts'
 import { malformed } from '../../../../kernel/engine-rows.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import type { JobSettings, Retries, StoredPriority } from '../../../../platform/job-options.ts'
-import type { Arrival, Entry as JournalEntry, RetryObstacle } from '../../../../platform/journal.ts'
+import type { Arrival, Entry as JournalEntry, MessageNote, RetryObstacle } from '../../../../platform/journal.ts'
 import type { Retention } from '../../../../platform/run-retention.ts'
 import {
   type FinishedState,
@@ -94,6 +94,10 @@ export type StoredState =
       readonly wakeAtMs: number | undefined
       /** The names of the awaited messages. Left out if there are too many to store: any message then wakes the run. */
       readonly messages: readonly string[] | undefined
+      /** About some of `messages`. Unset in older rows. */
+      readonly notes?: readonly MessageNote[]
+      /** A step waits for its next attempt. Unset in older rows. */
+      readonly isBackingOff?: true
       /** The number of children that the run awaits. */
       readonly children: number
       /** The problem, if the run waits because it could not be executed. */

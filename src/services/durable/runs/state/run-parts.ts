@@ -81,6 +81,11 @@ export async function partsBelow(engine: Engine, key: string, prefix: string): P
   }
 }
 
+/** @param counter - the part named `sentPrefix`, which a run lacks until its first message. */
+export function sentCountIn(key: string, counter: RunPart | undefined): number {
+  return counter === undefined ? 0 : (decodeRow(rowOfPart(key, counter)) as { readonly sent: number }).sent
+}
+
 export async function isCancelAsked(engine: Engine, key: string): Promise<boolean> {
   return (await readPart(engine, key, cancelPart)) !== undefined
 }

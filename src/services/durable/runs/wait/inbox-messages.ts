@@ -9,7 +9,7 @@ import type { Condition, Engine, TransactionResult } from '../../../../platform/
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { RequestOptions, WriteGuard } from '../../../../store/engine-request.ts'
-import { decodeRow, encodeRow } from '../../../../store/row-formats.ts'
+import { encodeRow } from '../../../../store/row-formats.ts'
 import type { Values } from '../../../contents/client.ts'
 import { contentBytesMax, referenceConditions, inlineBytesMax } from '../../../contents/interface.ts'
 import { type KnownWorkers, whileWorker } from '../code/live-workers.ts'
@@ -25,7 +25,15 @@ import {
   type RunChange,
   together,
 } from '../state/run-transactions.ts'
-import { cancelPart, inboxPrefix, partsBelow, readInbox, readPart, rowOfPart, sentPrefix } from '../state/run-parts.ts'
+import {
+  cancelPart,
+  inboxPrefix,
+  partsBelow,
+  readInbox,
+  readPart,
+  sentCountIn,
+  sentPrefix,
+} from '../state/run-parts.ts'
 import { type EndedState, existingRow, hasEnded, type InboxItem, type StoredRun } from '../state/rows.ts'
 import { type LaterMessages, sharingMessages } from './later-messages.ts'
 import { joinEarlierMessage, type Message } from './spare-messages.ts'
@@ -44,10 +52,15 @@ export interface MessageParts {
   readonly contents: Values
 }
 
-const unreadPrefix = `${inboxPrefix}m`
+export const unreadPrefix: string = `${inboxPrefix}m`
 
 export async function hasUnreadMessage(engine: Engine, key: string): Promise<boolean> {
   return (await engine.runs.parts(key, { prefix: unreadPrefix, partsMax: 1 })).length > 0
+}
+
+/** How many messages the run was sent. */
+export async function sentCountOf(engine: Engine, key: string): Promise<number> {
+  return sentCountIn(key, await readPart(engine, key, sentPrefix))
 }
 
 export async function wasSent(engine: Engine, key: string, message: Pick<Message, 'key'>): Promise<boolean> {
@@ -167,7 +180,7 @@ export async function storeMessage(
     // The receipt comes first: a message without a key of its own has been passed on with another key.
     if ('successor' in run.row.state && admit === undefined)
       return await storeMessage(parts, run.row.state.successor.key, message, progress, { heldUntilMs })
-    const sent = counter === undefined ? 0 : (decodeRow(rowOfPart(key, counter)) as { readonly sent: number }).sent
+    const sent = sentCountIn(key, counter)
     const also = admit === undefined ? noChange : await admit(run)
     const needsLiveRun = mayBeHeld(parts.member, run, message.name, heldUntilMs)
     let refusal = 'conditions' in also ? await refusalOf(engine, run, sent, message) : also

@@ -13,11 +13,19 @@ import { spareSuffix } from '../../../../platform/journal.ts'
 import { rowNameOf, type RunPart } from '../../../../platform/run-store.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
 import type { Participant } from '../../../../store/participant.ts'
-import { decodeRow, encodeRow } from '../../../../store/row-formats.ts'
+import { encodeRow } from '../../../../store/row-formats.ts'
 import type { Values } from '../../../contents/client.ts'
 import { inlineBytesMax, referenceConditions } from '../../../contents/interface.ts'
 import type { InboxItem, SpareMessage, StoredRun } from '../state/rows.ts'
-import { inboxItemOf, inboxPrefix, partsBelow, readPart, rowOfPart, sentPrefix } from '../state/run-parts.ts'
+import {
+  inboxItemOf,
+  inboxPrefix,
+  partsBelow,
+  readPart,
+  rowOfPart,
+  sentCountIn,
+  sentPrefix,
+} from '../state/run-parts.ts'
 import { changeOfRun, inboxWriteOf, partUnchanged, type RunChange, together } from '../state/run-transactions.ts'
 
 const sparesMax = 100
@@ -95,7 +103,7 @@ export async function keyRelease(
   }
   // From now on the spare counts among the messages that the run was sent.
   const counter = await readPart(engine, key, sentPrefix)
-  const { sent } = counter === undefined ? { sent: 0 } : (decodeRow(rowOfPart(key, counter)) as { sent: number })
+  const sent = sentCountIn(key, counter)
   const parts = [
     inboxWriteOf(refused),
     inboxWriteOf({ ...next, kind: 'message', id: id + spareSuffix, senderKey, spares }),
