@@ -10,7 +10,9 @@ import { workModuleOf, workTargetOf } from '../platform/work-targets.ts'
 import { argumentsOf } from '../services/durable/replay/checked-arguments.ts'
 import { schemaOf } from '../services/durable/replay/function-flags.ts'
 import {
+  type Fit,
   type Incompatibility,
+  lateStepsOf,
   rehearse,
   type Stage,
   stepsSkippedByCancellation,
@@ -41,6 +43,8 @@ type Verdict = Awaited<ReturnType<typeof rehearse>> | undefined
 export const middlewareProblem = 'The middleware threw'
 
 export const replayTimeoutMsDefault = 10_000
+/** A `step.map` may add thousands. */
+const lateStepsMax = 20
 
 const noSystem = new Proxy({} as System, {
   get(_, name) {
@@ -76,13 +80,9 @@ export function codeOfExports(module: string, exports: object): CheckedCode {
 
 /**
  * Resolves to undefined if the run would continue. It never settles if the function awaits something else that does not.
- * @param triesCancellation - also finds the steps that a cancellation would skip, where the run is now.
+ * @param isLive - also finds the added steps that the run would execute late, and those that a cancellation would skip now.
  */
-export async function dryRun(
-  run: SavedRun,
-  code: CheckedCode,
-  triesCancellation = false,
-): Promise<Incompatibility | undefined> {
+export async function dryRun(run: SavedRun, code: CheckedCode, isLive = false): Promise<Incompatibility | undefined> {
   let target: Target
   try {
     target = code.find(run.functionName)
@@ -111,7 +111,9 @@ export async function dryRun(
     // A function without steps does its work when it is called.
     if (!hasSteps) return undefined
     const verdict = await rehearse(stage)
-    return 'problem' in verdict || !triesCancellation ? verdict : await skippedStepsIn(stage)
+    if ('problem' in verdict || !isLive) return verdict
+    const [owes, late] = [await skippedStepsIn(stage), lateStepsIn(run, verdict)]
+    return owes && late ? { ...late, ...owes, problem: `${owes.problem} ${late.problem}` } : (owes ?? late)
   }
   const verdict = await currentJob.run(new RunningJob(), () =>
     withSystem(noSystem, () => inContext(run, middleware, redaction, replay)),
@@ -119,6 +121,14 @@ export async function dryRun(
   if (verdict === undefined || !('problem' in verdict)) return undefined
   // Without their keys, runs with the same problem have the same text.
   return { ...verdict, problem: verdict.problem.replace(`The run "${run.key}"`, 'The run') }
+}
+
+function lateStepsIn({ journal, isAsleep }: SavedRun, fit: Fit): Incompatibility | undefined {
+  const lateSteps = [...new Set(lateStepsOf(fit, journal, isAsleep === true).map(({ name }) => name))]
+  if (lateSteps.length === 0) return undefined
+  const names = listOf(lateSteps.map((name) => `"${name}"`))
+  const problem = `The run has passed the place of the added ${names}, and would execute that when it continues. If only new runs should, put it behind step.patched.`
+  return { verdict: 'late', problem, lateSteps: lateSteps.slice(0, lateStepsMax) }
 }
 
 async function skippedStepsIn(stage: Stage): Promise<Incompatibility | undefined> {

@@ -72,6 +72,14 @@ it('work check finds what a release would stop, and runs no body', slow, async (
   })
   assert.deepEqual(await check(refunding, '--skip', 'mails'), [1, 'order owes'])
 
+  const adding = release('adding', { 'flows.js': flows("await act('screen'); await act('charge')") })
+  const late = await sandbox.run(['work', 'check', '--skip', 'mails'], { workingFolder: adding })
+  assert.equal(late.code, 0, late.stderr)
+  assert.match(
+    late.stdout,
+    /^late: 1 run .*: order\n.*added "screen".*\n.*nothing would stop, and 1 would execute an added step late/,
+  )
+
   const bad = release('bad', {
     'flows.js': flows("await act('pay')", 'renamed'),
     'app.js': app('post', "z.string().default('')"),

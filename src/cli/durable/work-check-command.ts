@@ -17,7 +17,7 @@ export const checkCommand = defineCommand({
   name: 'check',
   summary: 'find the runs and objects that new code would stop',
   description:
-    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt also finds the steps in catch and finally that a cancellation of these runs would skip.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.\nIt fails if it lacks the code of a run or a schedule. A class with the name of a work stands for that work.',
+    'Replays the live runs against the code in this folder, and opens the stored objects with its schemas.\nIt also finds the steps in catch and finally that a cancellation of these runs would skip.\nIt counts the runs that would execute an added step late, which does not fail the check.\nIt runs no body of a step, and changes no run or object.\nWithout files, it checks the modules of all live runs and schedules.\nIt fails if it lacks the code of a run or a schedule. A class with the name of a work stands for that work.',
   inputs: [
     argument('[files...]', 'modules, and files that export works, their classes, or services of objects'),
     option('--provider <work=export>', 'make this work from this class or factory; may be repeated', repeated),
@@ -71,7 +71,7 @@ function providerOf(text: string): [name: string, exportName: string] {
 
 /** An object opens in spite of a doubt, but a run does not continue. */
 function isHarmless({ verdict, isOnlyForNewRuns }: Incompatibility, kind: Checked['kind']): boolean {
-  return isOnlyForNewRuns === true || (verdict === 'unsure' && kind === 'object')
+  return verdict === 'late' || isOnlyForNewRuns === true || (verdict === 'unsure' && kind === 'object')
 }
 
 /** Keeps counts and a few examples, however many runs there are. */
@@ -85,6 +85,7 @@ class Report {
     fails: 0,
     unsure: 0,
     owes: 0,
+    late: 0,
     pinned: 0,
     skipped: 0,
     unchecked: 0,
@@ -117,7 +118,8 @@ class Report {
       note(`Checked ${this.#checkedText()} so far.`)
     }
     if (typeof outcome === 'string') return
-    this.#counts[outcome.verdict]++
+    if (outcome.verdict !== 'late') this.#counts[outcome.verdict]++
+    if (outcome.lateSteps !== undefined) this.#counts.late++
     this.#hasFailed ||= !isHarmless(outcome, kind)
     if (this.#isJson) {
       print(JSON.stringify({ kind, key, code, ...outcome }))
@@ -132,7 +134,7 @@ class Report {
 
   /** Returns the exit code. */
   end(): number {
-    const { stops, fails, unsure, owes, pinned, unchecked } = this.#counts
+    const { stops, fails, unsure, owes, late, pinned, unchecked } = this.#counts
     if (this.#isJson) print(JSON.stringify({ kind: 'summary', ...this.#counts }))
     else {
       for (const group of this.#groups.values()) {
@@ -151,7 +153,8 @@ class Report {
         owes > 0 && `${owes} with steps that a cancellation skips`,
         unchecked > 0 && `${unchecked} more could not be checked`,
       ]
-      print(`Checked ${this.#checkedText()}: ${parts.filter(Boolean).join(', ') || 'nothing would stop'}.`)
+      const lateText = late > 0 ? `, and ${late} would execute an added step late` : ''
+      print(`Checked ${this.#checkedText()}: ${parts.filter(Boolean).join(', ') || 'nothing would stop'}${lateText}.`)
     }
     if (pinned > 0) note(`Not checked: ${counted(pinned, 'pinned run')}.`)
     const owners = [...this.#unchecked].map(([owner, count]) => `${owner} (${count})`).join(', ')

@@ -12,6 +12,7 @@ import { playOnHosts } from '../../../src/simulator/members/fixtures/on-hosts.ts
 import { codeOfExports, dryRun } from '../../../src/testing/dry-run.ts'
 import { hang } from '../../../src/testing/mocks.ts'
 import { FamilyRun } from '../../../src/testing/test-run.ts'
+import { fc } from '../../support/seeded-properties.ts'
 
 interface Tools {
   /** A step that takes this long, ignores its signal, and logs its name. */
@@ -481,6 +482,43 @@ it('a check tells a step in finally from the ordinary next step of a run that is
   assert.equal(await verdictOf(() => step('first', ignore).finally(() => step('second', ignore))), 'owes')
   assert.equal(await verdictOf(() => step('first', ignore).then(() => step('second', ignore))), undefined)
 })
+
+it('a check finds exactly the added steps whose place a sleeping run has passed', () =>
+  fc.assert(
+    fc.asyncProperty(
+      fc.nat(3),
+      fc.subarray([0, 1, 2, 3, 'beside', 'after']),
+      fc.boolean(),
+      async (count, places, isPatched) => {
+        const main = async (added: readonly unknown[]): Promise<void> => {
+          const add = async (place: unknown): Promise<void> => {
+            if (added.includes(place) && (!isPatched || (await step.patched(`add ${String(place)}`))))
+              await step(`new ${String(place)}`, ignore)
+          }
+          for (let index = 0; index < count; index++) {
+            await add(index)
+            await step(`old ${index}`, ignore)
+          }
+          await add(count)
+          await Promise.all([step.sleep('nap', 1_000), add('beside')])
+          await add('after')
+        }
+        const run = new FamilyRun(() => main([]), [], {})
+        await run.skip(1)
+        const saved = { ...run.root.saved(), isAsleep: true } as const
+        const code = codeOfExports('cases', { [saved.functionName]: () => main(places) })
+        const passed = isPatched ? [] : places.filter((place) => place === 'beside' || Number(place) <= count)
+        const finding = await dryRun(saved, code, true)
+        assert.deepEqual(
+          finding?.lateSteps ?? [],
+          passed.map((place) => `new ${place}`),
+        )
+        assert.equal(finding?.verdict, passed.length > 0 ? 'late' : undefined)
+        assert.equal(await dryRun(saved, code), undefined)
+      },
+    ),
+    { numRuns: 40 },
+  ))
 
 const trial: Case['main'] = async ({ act, book, wait, isNewCode }) => {
   if (isNewCode) await act('welcome')

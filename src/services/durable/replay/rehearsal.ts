@@ -17,11 +17,24 @@ import { labelOf } from './step-requests.ts'
 
 /** Why a run would not continue with other code. */
 export interface Incompatibility {
-  /** `unsure`: it depends on what a new step returns. `owes`: it continues, but a cancellation would skip a step in `catch`. */
-  readonly verdict: 'stops' | 'fails' | 'unsure' | 'owes'
+  /**
+   * `unsure`: it depends on what a new step returns. `owes`: it continues, but a cancellation would skip a step in `catch`.
+   * `late`: it continues, and executes an added step whose place it has passed.
+   */
+  readonly verdict: 'stops' | 'fails' | 'unsure' | 'owes' | 'late'
   readonly problem: string
   /** With `owes`: this run is an older one, and would still execute the step. */
   readonly isOnlyForNewRuns?: true
+  /** With `late` or `owes`: the names of the first steps that it would execute late. */
+  readonly lateSteps?: readonly string[]
+}
+
+/** How a function gets through the records of a run. */
+export interface Fit {
+  /** The steps without a recorded outcome that it has asked for, by their ids. */
+  readonly newSteps: ReadonlyMap<string, StepIdentity>
+  /** Those that it has waited for before it came to its last record. */
+  readonly stepsAhead: readonly StepIdentity[]
 }
 
 /** What a replayer asks instead of executing steps. */
@@ -49,11 +62,9 @@ export interface Stage {
   readonly begin: (history: RunHistory, standIns: StandIns) => { close(): void }
 }
 
-interface Replay {
+interface Replay extends Fit {
   /** `complete`: the function has asked for all records. `stuck`: it awaits something else, or takes no end of steps. */
   readonly end: ReplayEnd | 'complete' | 'stuck' | { readonly kind: 'threw early'; readonly message: string }
-  /** The ids of the steps without a recorded outcome that it has asked for. */
-  readonly newSteps: ReadonlySet<string>
   readonly firstStandIn: StepIdentity | undefined
   readonly withheld: readonly PendingStep[]
   readonly skipped: readonly StepIdentity[]
@@ -95,7 +106,7 @@ export class Rehearsals {
     if (steps.every(({ id }) => verdict?.has(id))) return true
     this.#begin(async (stage) => {
       const found = await rehearse(stage)
-      this.#verdict = 'problem' in found ? found : new Set([...found, ...steps.map(({ id }) => id)])
+      this.#verdict = 'problem' in found ? found : new Set([...found.newSteps.keys(), ...steps.map(({ id }) => id)])
     })
     return false
   }
@@ -141,8 +152,8 @@ export class Rehearsals {
   }
 }
 
-/** Resolves to the ids of the new steps through which the function reaches all its records, or to why it does not. */
-export async function rehearse(stage: Stage): Promise<ReadonlySet<string> | Incompatibility> {
+/** Resolves to the new steps through which the function reaches all its records, or to why it does not. */
+export async function rehearse(stage: Stage): Promise<Fit | Incompatibility> {
   const { key, journal, code: relation } = stage.history
   // New steps need a replay that lets them pass, which that of the same or older code does not.
   const code = relation === 'same' || relation === 'unknown' ? 'unknown' : 'changed'
@@ -150,11 +161,27 @@ export async function rehearse(stage: Stage): Promise<ReadonlySet<string> | Inco
   for (const value of [undefined, true, 1, anything()]) {
     const replay = await replayWith(stage, { journal, code }, { value })
     const incompatibility = incompatibilityOf(replay, key, journal)
-    if (incompatibility === undefined) return replay.newSteps
+    if (incompatibility === undefined) return replay
     found.push(incompatibility)
     if (replay.firstStandIn === undefined) break
   }
   return found.find(({ verdict }) => verdict === 'stops') ?? (found[0] as Incompatibility)
+}
+
+/**
+ * The added steps that the run would execute after their time. A cancelled run passes over them.
+ * @param isAsleep - the earlier code had no step left to begin, so a step beside its waits is added too.
+ */
+export function lateStepsOf(
+  { newSteps, stepsAhead }: Fit,
+  journal: readonly Entry[],
+  isAsleep: boolean,
+): StepIdentity[] {
+  if (sinceRetry(journal).some(({ kind }) => kind === 'cancelled')) return []
+  // The cleanup of a branch begins only when its cancelled child has ended.
+  const hasBegunAll = isAsleep && !journal.some((entry) => 'cancels' in entry)
+  const recorded = new Set(journal.flatMap((entry) => ('type' in entry ? idOf(entry) : [])))
+  return (hasBegunAll ? [...newSteps.values()] : stepsAhead).filter((step) => !recorded.has(idOf(step)))
 }
 
 /** The steps that a new run would owe if it were cancelled after these records. */
@@ -248,7 +275,8 @@ function replayWith(
 ): Promise<Replay> {
   const { promise, resolve } = Promise.withResolvers<Replay>()
   const { key, input, attempt, attempts, startedAtMs, wasCutOff, hasPlainCleanups } = stage.history
-  const newSteps = new Set<string>()
+  const newSteps = new Map<string, StepIdentity>()
+  const stepsAhead: StepIdentity[] = []
   const withheld: PendingStep[] = []
   const skipped: StepIdentity[] = []
   const doubts: Doubt[] = []
@@ -256,7 +284,7 @@ function replayWith(
   const finish = (end: Replay['end']): void => {
     cancelTimer()
     replayer.close()
-    resolve({ end, newSteps, firstStandIn, withheld, skipped, doubts })
+    resolve({ end, newSteps, stepsAhead, firstStandIn, withheld, skipped, doubts })
   }
   const cancelTimer = stage.clock.after(rehearsalMsMax, () => finish('stuck'))
   const history = {
@@ -274,7 +302,10 @@ function replayWith(
   const replayer = stage.begin(history, {
     onStandstill(waiting, isComplete) {
       const steps = waiting.filter(mayPrecedeRecords)
-      for (const { id } of steps) newSteps.add(id)
+      for (const { id, identity } of steps) {
+        if (!isComplete && !newSteps.has(id)) stepsAhead.push(identity)
+        newSteps.set(id, identity)
+      }
       if (!isComplete && standIn !== undefined && newSteps.size <= newStepsMax) return steps
       finish(isComplete ? 'complete' : 'stuck')
       return []
