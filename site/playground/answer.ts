@@ -4,6 +4,7 @@ import type { AnyAlgorithm } from '../../src/lab/protocol/algorithm.ts'
 import { modelOf } from '../../src/lab/protocol/algorithm-model.ts'
 import { parseVariantName, type Variant, variantOf } from '../../src/lab/protocol/variant.ts'
 import { type Answer, type Request, searchMs, type Setting, type View } from './messages.ts'
+import { offeredBugs } from './offered-bugs.ts'
 import { PlayedRun } from './played-run.ts'
 import { search } from './search.ts'
 
@@ -47,7 +48,7 @@ function settingsOf({ algorithm, settings, bug = '' }: Variant, members: number)
   }))
   return [
     { name: 'members', value: String(members), values: counts },
-    { name: 'break', value: bug, values: ['', ...Object.keys(algorithm.bugs ?? {})] },
+    { name: 'break', value: bug, values: [...new Set(['', ...offeredBugs(algorithm), bug])] },
     ...own,
   ].filter(({ values }) => values.length > 1)
 }

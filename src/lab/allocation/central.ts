@@ -8,14 +8,16 @@
  * No job waits while a processor is idle, which makes this the M/M/n queue. The coordinator is the first member that is
  * up. Two may act for a while after a restart; jobs then queue at processors, which costs only time.
  */
-import { allocationBy, type Job } from './job-processor.ts'
+import { allocationBy, type Job, withFourMembers } from './job-processor.ts'
 
 /** The algorithm `central-queue`: one queue, from which free processors get jobs. */
 export const centralQueue = allocationBy<Job[]>({
   name: 'central-queue',
   about: 'one queue, from which free processors get jobs',
   source: 'Erlang, 1917',
-  bugs: { 'no-wake-up': { about: 'looks at the queue only when a job arrives', breaks: 'results' } },
+  bugs: {
+    'no-wake-up': { about: 'looks at the queue only when a job arrives', breaks: 'results', change: withFourMembers },
+  },
   own: () => [],
 
   place(processor, job, order) {

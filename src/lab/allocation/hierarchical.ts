@@ -11,7 +11,7 @@
  */
 import { lowestBidder } from '../../protocols/allocation/lowest-bid.ts'
 import type { LabContext } from '../protocol/algorithm.ts'
-import { allocationBy, type Processor } from './job-processor.ts'
+import { allocationBy, type Processor, withFourMembers } from './job-processor.ts'
 
 /** The lowest load in the sender's department. */
 type Message = { readonly kind: 'LEAST'; readonly load: number }
@@ -30,7 +30,13 @@ export const hierarchical = allocationBy<Office, Message>({
   name: 'hierarchical',
   about: 'a job climbs a tree until a free processor is known',
   source: 'Wittie and van Tilborg, 1980',
-  bugs: { 'run-and-escalate': { about: 'queues a job and passes it up as well', breaks: 'runs-once' } },
+  bugs: {
+    'run-and-escalate': {
+      about: 'queues a job and passes it up as well',
+      breaks: 'runs-once',
+      change: withFourMembers,
+    },
+  },
   own: () => ({ reported: 0, reports: new Map() }),
 
   place(processor, job, order) {

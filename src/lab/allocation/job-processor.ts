@@ -58,6 +58,11 @@ interface Policy<Own, Message extends Kinded, Settings>
   readonly onInput?: (processor: Processor<Own, Message, Settings>, input: PolicyInput<Message>) => void
 }
 
+const exploration = { crashesMax: 1, restarts: false, draws: 'each', timerFiringsMax: Infinity } as const
+
+/** The change for a planted bug that needs more jobs than three members submit. */
+export const withFourMembers = { exploration: { ...exploration, members: 4 } }
+
 /** Makes an algorithm of a policy and the processor. */
 export function allocationBy<Own, Message extends Kinded = never, Settings extends object = object>({
   own,
@@ -68,7 +73,7 @@ export function allocationBy<Own, Message extends Kinded = never, Settings exten
   return {
     links: 'fifo',
     detector: true,
-    exploration: { crashesMax: 1, restarts: false, draws: 'each', timerFiringsMax: Number.POSITIVE_INFINITY },
+    exploration,
     client: submissions,
     claims,
     describe: (message) => (isTransfer(message) ? transferText(message) : dataText(message)),

@@ -10,7 +10,7 @@
  * After three probes the job stays. The probes cost most when all are busy, which is when they help least.
  */
 import { completed, inquire, type Inquirer, type Probing } from './inquiry.ts'
-import { allocationBy, type Job, type Processor } from './job-processor.ts'
+import { allocationBy, type Job, type Processor, withFourMembers } from './job-processor.ts'
 
 const probesMax = 3
 
@@ -19,7 +19,13 @@ export const senderStarted = allocationBy<Inquirer, Probing>({
   name: 'sender-started',
   about: 'a busy member looks for an idle one',
   source: 'Eager, Lazowska and Zahorjan, 1986',
-  bugs: { 'no-fallback': { about: 'forgets a job for which no idle member is found', breaks: 'results' } },
+  bugs: {
+    'no-fallback': {
+      about: 'forgets a job for which no idle member is found',
+      breaks: 'results',
+      change: withFourMembers,
+    },
+  },
   own: () => ({ inquiries: [] }),
 
   place(processor, job) {

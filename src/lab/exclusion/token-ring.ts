@@ -59,7 +59,11 @@ export const tokenRing: Algorithm<State, Message, Timer, Call, Outcome, Persiste
       change: { client: (setup) => exclusionProblem.client({ ...setup, rounds: setup.rounds + 1 }) },
     },
     'same-number': { about: 'gives all entries the same fencing token', breaks: 'fencing-grows' },
-    'give-up-soon': { about: 'takes a missing ACK for the loss of the token', breaks: 'token-kept' },
+    'give-up-soon': {
+      about: 'takes a missing ACK for the loss of the token',
+      breaks: 'token-kept',
+      change: { exploration: { members: 3, timerFiringsMax: 4, lossesMax: 2, restarts: false, writesEnd: 'at-once' } },
+    },
     'use-at-once': { about: 'uses a new token before it has been around', breaks: 'exclusion', change: withCrash },
     'ignore-crash': { about: 'does not replace a token that died', breaks: 'progress', change: withCrash },
   },

@@ -112,6 +112,7 @@ no order of these calls explains what the reads return: * => ningún orden de es
 # writes "#" => # escribe "#"
 # writes "#", * => # escribe "#", *
 the copies stay different: * => las copias siguen siendo distintas: *
+all copies together count #, but the true count is # => todas las copias juntas cuentan #, pero la cuenta real es #
 # counts #, but the true count is # => # cuenta #, pero la cuenta real es #
 # gets ticket # after only # calls => # obtiene el turno # después de solo # llamadas
 # gets ticket #, although # was out before it asked => # obtiene el turno #, aunque el # salió antes de que lo pidiera
