@@ -5,6 +5,7 @@ import { apiPages } from './api.ts'
 import { readNavigation } from './navigation.ts'
 import { collectPages } from './pages.ts'
 import { searchDocuments } from './search/documents.ts'
+import { tunedKeywords, untunedKeywords } from './search/keyword-queries.ts'
 import { furtherQuestions, type Queries, tunedQuestions, untunedQuestions } from './search/questions.ts'
 import { createSearch } from './search/ranking.ts'
 
@@ -16,6 +17,9 @@ const essential: Queries = {
   'cancel a workflow': ['durable/cancel'],
   supabase: ['operations/postgres'],
   grandulon: ['06-election.es'],
+  'cron job': ['durable/schedules'],
+  'retry a step': ['durable/durable-functions'],
+  'attempts default': ['durable/durable-functions'],
 }
 
 const others: Queries = {
@@ -158,8 +162,9 @@ const search = createSearch(searchDocuments(navigation, [...pages, ...apiPages(p
 const first = (query: string, language = 'en'): string => search(query, language)[0]?.address ?? 'nothing'
 const missesOf = (queries: Queries): readonly string[] =>
   Object.entries(queries)
-    .filter(([query, wanted]) => !wanted.some((page) => first(query).includes(`${page}.html`)))
-    .map(([query]) => `${query}: ${first(query)}`)
+    .map(([query, wanted]) => ({ query, wanted, found: first(query) }))
+    .filter(({ wanted, found }) => !wanted.some((page) => found.includes(`${page}.html`)))
+    .map(({ query, found }) => `${query}: ${found}`)
 
 test('the wanted page is first for every essential query, and for 9 of 10 in all', (context) => {
   assert.deepEqual(missesOf(essential), [])
@@ -173,6 +178,8 @@ for (const [kind, questions, hitsMin] of [
   ['tuned', tunedQuestions, 32],
   ['further', furtherQuestions, 23],
   ['untuned', untunedQuestions, 5],
+  ['tuned short', tunedKeywords, 122],
+  ['untuned short', untunedKeywords, 32],
 ] as const)
   test(`the right page is first for at least ${hitsMin} ${kind} questions of other tools' users`, (context) => {
     const misses = missesOf(questions)

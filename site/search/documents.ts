@@ -42,6 +42,7 @@ export function searchDocuments(navigation: readonly Section[], pages: readonly 
       terms: (body.match(/(?<=^\| ).*?(?= \|)|\*\*.+?\*\*/gm) ?? [])
         .map(plainText)
         .filter(({ length }) => length <= termLengthMax),
+      defaults: defaultsIn(body),
       text: plainText(
         body
           .replace(codeBlocks, '')
@@ -50,6 +51,13 @@ export function searchDocuments(navigation: readonly Section[], pages: readonly 
       code: isApi(route) ? '' : plainText(body.match(codeBlocks)?.join('\n') ?? ''),
     })),
   }))
+}
+
+/** A row of a table with defaults answers a query for its option's default, although only the head has that word. */
+function defaultsIn(markdown: string): readonly string[] {
+  return (markdown.match(/^\|.*\| default \|.*(?:\n\|.*)+/gm) ?? [])
+    .flatMap((table) => table.split('\n').slice(2))
+    .map((row) => `${plainText(row.split('|')[1] ?? '')} default`)
 }
 
 function isApi(route: string): boolean {

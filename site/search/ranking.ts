@@ -1,8 +1,11 @@
 /**
  * Ranks the pages for a query, in the browser and in the tests.
  *
- * The score is BM25F of the whole page plus that of its best passage, times the weight of its kind. Each field is kept as
- * a string of terms: the manual is small enough to scan, and so a phrase or a prefix needs no index of its own.
+ * The score is BM25F of the whole page plus that of its best passage, times the weight of its kind. A page gains if one
+ * name in it, such as a heading, has all words of the query: words that are apart may be about two things.
+ *
+ * Each field is kept as a string of terms: the manual is small enough to scan, and so a phrase or a prefix needs no index
+ * of its own.
  */
 import { synonyms } from './synonyms.ts'
 import { termsOf } from './terms.ts'
@@ -19,6 +22,8 @@ export interface SearchDocument {
     readonly aliases: readonly string[]
     /** What it defines: the first cells of its tables, and its bold words. */
     readonly terms: readonly string[]
+    /** The options whose defaults it gives, each with the word "default". */
+    readonly defaults: readonly string[]
     readonly text: string
     readonly code: string
   }[]
@@ -52,6 +57,9 @@ const weights = {
   synonym: 0.85,
   phrase: 0.35,
   otherLanguage: 0.7,
+  wholeName: 0.6,
+  wholeHeading: 1.4,
+  identifier: 8,
 }
 const translations = Object.entries(synonyms).flatMap(([ours, others]) =>
   others.split(', ').map((other) => ({ terms: termsOf(other), needle: fieldOf(ours) })),
@@ -67,6 +75,12 @@ export function createSearch(
       heading: fieldOf(source.heading),
       aliases: source.aliases.map(fieldOf).join(''),
       terms: source.terms.map(fieldOf).join(''),
+      names: [
+        source.heading,
+        `${document.passages[0]?.heading} ${source.heading}`,
+        ...source.aliases,
+        ...source.defaults,
+      ].map(fieldOf),
       text: fieldOf(source.text),
       code: fieldOf(source.code),
     }))
@@ -112,7 +126,8 @@ export function createSearch(
     const query = typed
       .trim()
       .replace(/\w+/g, (word) => (vocabulary.has(fieldOf(word).trim()) ? word : (spellings.get(word) ?? word)))
-    const parts = partsOf(query, vocabulary)
+    const { words, pairs } = partsOf(query, vocabulary)
+    const parts = [...words, ...pairs]
     const scored = parts.map((forms) => {
       const scores = forms.map(scoresOf)
       const found = pages.filter((_, at) => scores.some((each) => (each[at]?.page ?? 0) > 0)).length
@@ -120,19 +135,28 @@ export function createSearch(
     })
     const name = query.toLowerCase().replace(/\(\)$/, '')
     const isIdentifier = /^\S*[a-z](?:[A-Z]|[.-]\w)\S*$/.test(query)
-    // A heading that is the whole query is the answer to a name from code, and a good sign otherwise.
-    const exactWeight = isIdentifier ? 8 : parts.length > 1 ? 1.4 : 1
     const ranked = pages
-      .map(({ document, passages }, at) => {
+      .map(({ document, passages, about }, at) => {
         const total = (read: (score: { page: number; passages: number[] } | undefined) => number | undefined): number =>
           sum(scored.map(({ scores, rarity }) => rarity * Math.max(...scores.map((each) => read(each[at]) ?? 0))))
+        // A heading that is the whole query, in any order, is the answer to a name from code, and a good sign otherwise.
+        const gains = passages.map(({ heading, names }, index) => {
+          const fit = Math.max(...(index === 0 ? [about, ...names] : names).map((field) => fitOf(words, field)))
+          const gain = (1 + weights.wholeName * fit) * (fitOf(words, heading) === 1 ? weights.wholeHeading : 1)
+          // A short heading must not lift the API reference or an exercise above the guides.
+          return 1 + (gain - 1) * Math.min(1, document.weight) ** 3
+        })
         const each = passages.map(
-          (passage, index) => total((score) => score?.passages[index]) * (passage.name === name ? exactWeight : 1),
+          (passage, index) =>
+            total((score) => score?.passages[index]) *
+            (passage.name === name && isIdentifier ? weights.identifier : (gains[index] ?? 1)),
         )
         const best = Math.max(0, ...each)
         const isOwnLanguage = document.address.includes('.es.') === (language === 'es')
         const score =
-          (total((found) => found?.page) + best) * document.weight * (isOwnLanguage ? 1 : weights.otherLanguage)
+          (total((found) => found?.page) * Math.max(1, ...gains) + best) *
+          document.weight *
+          (isOwnLanguage ? 1 : weights.otherLanguage)
         return { document, passage: passages[each.indexOf(best)]?.source, score }
       })
       .filter(({ score }) => score > 0)
@@ -151,7 +175,10 @@ export function createSearch(
 }
 
 /** The parts of a query are its terms and their adjacent pairs. A page scores with the best form of each. */
-function partsOf(query: string, vocabulary: ReadonlySet<string>): readonly (readonly Form[])[] {
+function partsOf(
+  query: string,
+  vocabulary: ReadonlySet<string>,
+): Record<'words' | 'pairs', readonly (readonly Form[])[]> {
   const terms = termsOf(query).slice(0, termsMax)
   const formsOf = (start: number, end: number): Form[] => {
     const own = terms.slice(start, end)
@@ -168,7 +195,7 @@ function partsOf(query: string, vocabulary: ReadonlySet<string>): readonly (read
       ...translated.map(({ needle }) => ({ needle, weight: weights.synonym })),
     ]
   }
-  const singles = terms.map((term, at) => {
+  const words = terms.map((term, at) => {
     const forms = formsOf(at, at + 1)
     const isKnown = vocabulary.has(term) || forms.length > 1
     // "backup" and "back up" are one word.
@@ -196,7 +223,24 @@ function partsOf(query: string, vocabulary: ReadonlySet<string>): readonly (read
       weight: weight * weights.phrase,
     }))
   })
-  return [...singles, ...pairs]
+  return { words, pairs }
+}
+
+/** From 0, if the name lacks one of several words, to 1, if it has them side by side and nothing else. */
+function fitOf(words: readonly (readonly Form[])[], name: string): number {
+  if (words.length < 2) return 0
+  let [start, end, weight] = [name.length, 0, 1]
+  for (const forms of words) {
+    const form = forms.find(({ needle }) => name.includes(needle))
+    if (form === undefined) return 0
+    const at = name.indexOf(form.needle)
+    start = Math.min(start, at)
+    end = Math.max(end, at + form.needle.length)
+    weight *= form.weight
+  }
+  const lengthOf = (field: string): number => field.trim().split(' ').length
+  const span = lengthOf(name.slice(start, end))
+  return weight * Math.min(1, words.length / span) ** 2 * (span / lengthOf(name)) ** 0.25
 }
 
 /** The term has one typing error, or an ending that is not complete yet. */

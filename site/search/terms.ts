@@ -36,7 +36,8 @@ const irregular = new Map(
     wrote: 'write',
   }),
 )
-const stems = new Map<string, string>()
+/** Begins with the words whose stem is a word about something else: a schedule, and the framework Express. */
+const stems = new Map(Object.entries({ scheduling: 'scheduling', expression: 'expression', expressions: 'expression' }))
 
 /** A name such as `timeoutMs` counts as its words. */
 function wordsOf(text: string): readonly string[] {
