@@ -3,7 +3,7 @@
  *
  *     en.html, en/main.js, main.css          what a lesson's frame shows; "es" has its own page and scripts
  *     lab-worker.js, algorithms/NAME.js      the explorer, and one algorithm at a time
- *     en/editor.js, algorithms/NAME.txt      for editing: the editor, and the file of the algorithm
+ *     en/code-panel.js, algorithms/NAME.txt  for editing: the editor, and the file of the algorithm
  *     en/sandbox.js, sandbox-worker.js       for running edited code
  *     exercise.en.html, en/exercise/         what an exercise's frame shows, and NAME.json for each exercise
  *     grader-worker.js                       for grading

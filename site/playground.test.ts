@@ -294,6 +294,14 @@ test('no sentence in the comments of a Spanish skeleton is left in English', () 
       assert.ok(!sheetOf(exercise, 'es').skeleton.includes(comment), comment)
 })
 
+test('the site shows no solution of an exercise', () => {
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+  assert.deepEqual(
+    paths.filter((path) => /^source\/test(?:\/course|\.|\/index)/.test(path)),
+    [],
+  )
+})
+
 test('each exercise has a page in both languages, to which its lesson and the list lead', () => {
   const read = (path: string): string => readFileSync(join(folder, 'course', path), 'utf8')
   const lessons = readdirSync(join(folder, 'course')).filter((name) => /^\d\d-[^.]*\.html$/.test(name))
@@ -386,6 +394,165 @@ test('an exercise works without storage, and after the grader has failed to load
   await frame.getByText('The rule "ends" is broken at line 1').first().waitFor()
 })
 
+test('every replaced solution can be brought back after a reload, also one that release 0.7.0 has stored', async (context) => {
+  const { page, frame } = await open(context, 'exercises/predict-lamport.html')
+  await page.evaluate(`localStorage.setItem('cardumen:exercise:predict-lamport', 'a = 41')`)
+  await page.reload()
+  await holds(frame, 'a = 41')
+  await press(frame, 'Restore the skeleton')
+  await type(frame, 'a = 42')
+  await frame.getByRole('button', { name: 'Restore the skeleton' }).dblclick()
+  await page.reload()
+  await holds(frame, 'd =')
+  await frame.getByRole('button', { name: 'Bring my work back' }).dblclick()
+  await holds(frame, 'a = 42')
+  await press(frame, 'Bring my work back')
+  await holds(frame, 'a = 41')
+  await assertAccessible(page)
+})
+
+test("the playground keeps a draft across a reload, a restore, another algorithm and someone else's link", async (context) => {
+  const { page, frame } = await open(context, exclusion)
+  const code = (mark: string): string => `export default { initial: () => ({}), step() {} } // ${mark}`
+  await press(frame, 'Edit the code')
+  await run(frame, code('has run'))
+  await page.waitForURL(/code=/)
+  const link = page.url()
+  await type(frame, code('is newer'))
+  await page.reload()
+  await holds(frame, 'is newer')
+  await press(frame, 'Restore the original')
+  await holds(frame, 'REQUEST')
+  await page.waitForURL(({ hash }) => !hash.includes('code='))
+  await page.reload()
+  await press(frame, 'Edit the code')
+  await press(frame, 'Bring my work back')
+  await holds(frame, 'is newer')
+
+  await press(frame, 'Call enter: m1')
+  await says(frame, 'Step 1.')
+  await frame.getByLabel('Algorithm').selectOption('raft')
+  await holds(frame, 'Raft')
+  await frame.getByLabel('Algorithm').selectOption('ricart-agrawala')
+  await holds(frame, 'is newer')
+  await says(frame, 'Step 1.')
+
+  await type(frame, `${code('is newer')} and mine`)
+  const tab = await page.context().newPage()
+  await tab.goto(link)
+  const other = tab.frameLocator('iframe.playground')
+  await holds(other, 'has run')
+  assert.match(await frame.locator('.cm-content').innerText(), /and mine/)
+  await press(other, 'Run this code')
+  await holds(frame, 'has run')
+  await press(frame, 'Bring my work back')
+  await holds(other, 'and mine')
+  assertQuiet(page)
+})
+
+test('a change of language keeps the runs of all playgrounds, and that of an exercise', async (context) => {
+  const { page, frame } = await open(context, '06-election.html')
+  const second = page.locator('iframe.playground').last().contentFrame()
+  await settled(page)
+  for (const each of [frame, second]) {
+    await press(each, 'Crash: m3')
+    await says(each, 'Step 1.')
+  }
+  await page.getByRole('link', { name: 'En español' }).last().click()
+  for (const each of [frame, second]) await says(each, 'Paso 1.')
+
+  await page.goto(`${address}course/exercises/break-exclusion.html`)
+  await press(frame, 'Crash: m1')
+  await says(frame, 'Step 1.')
+  await page.locator('header a[hreflang]').click()
+  await says(frame, 'Paso 1.')
+  await page.reload()
+  await says(frame, 'Paso 1.')
+  assertQuiet(page)
+})
+
+const refusals = {
+  full: `for (let size = 1 << 23, key = localStorage.length; size > 0; )
+    try { localStorage.setItem(key++, 'x'.repeat(size)) } catch { size >>= 1 }`,
+  denied: `for (const name of ['localStorage', 'sessionStorage'])
+    Object.defineProperty(window, name, { get() { throw new DOMException('', 'SecurityError') } })`,
+}
+for (const [state, refuse] of Object.entries(refusals))
+  test(`work outlasts a change of language when the storage is ${state}, and the browser asks before it leaves`, async (context) => {
+    const { page, frame } = await open(context, 'exercises/predict-lamport.html')
+    await settledSite(page)
+    await page.evaluate(refuse)
+    if (state === 'denied') await page.addInitScript(`if (window !== top) { ${refuse} }`)
+    await page.getByRole('link', { name: 'En español' }).last().click()
+    await frame.getByText('Aún sin calificar').waitFor()
+    await type(frame, 'a = 41')
+    await press(frame, 'Restaurar el esqueleto')
+    await type(frame, 'a = 42')
+    await page.locator('header a[hreflang]').click()
+    await frame.getByText('cannot keep your work').waitFor()
+    await holds(frame, 'a = 42')
+    assert.equal(await page.evaluate(`dispatchEvent(new Event('beforeunload', { cancelable: true }))`), false)
+    if (state === 'full') {
+      page.removeAllListeners('dialog').on('dialog', (dialog) => void dialog.accept())
+      await page.reload()
+      await holds(frame, 'a = 42')
+    }
+    await press(frame, 'Bring my work back')
+    await holds(frame, 'a = 41')
+  })
+
+for (const [device, options] of Object.entries(devices)) {
+  test(`on a ${device}, a double click makes one move, and no other control comes under the pointer`, async (context) => {
+    const { page, frame } = await open(context, '05-exclusion.html', options)
+    await settled(page)
+    const moves = ['Call enter: m1', 'Call enter: m3', 'Deliver: ', 'Duplicate: ', 'Deliver: ', 'Drop: ', 'Crash: m2']
+    for (const [made, name] of [...moves, 'Restart: m2'].entries()) {
+      const button = frame.getByRole('button', { name }).first()
+      await button.evaluate((element) => element.scrollIntoView({ block: 'center' }))
+      const box = (await button.boundingBox()) ?? assert.fail(name)
+      const [x, y] = [box.x + box.width / 2, box.y + box.height / 2]
+      await page.mouse.click(x, y)
+      await says(frame, `Step ${made + 1}.`)
+      const below = await page.evaluate(`{
+        const frame = document.querySelector('iframe.playground')
+        const { left, top } = frame.getBoundingClientRect()
+        frame.contentDocument.elementFromPoint(${x} - left, ${y} - top).closest('button')?.ariaLabel
+      }`)
+      assert.equal(below, undefined, name)
+    }
+    await press(frame, 'Start over')
+    await says(frame, 'You are the network')
+    await frame.getByRole('button', { name: 'Call enter: m1' }).dblclick()
+    await says(frame, 'Step 1.')
+    // Requests take turns, so a second move would come before this one.
+    await press(frame, 'Call enter: m2')
+    await page.waitForURL(/c2\.0/)
+    assert.match(page.url(), /moves=c1\.0-c2\.0$/)
+  })
+}
+
+test('on a phone, the verdict is on the screen when a claim breaks, and while the page scrolls', async (context) => {
+  const { page } = await open(context, '06-election.html', devices['phone'])
+  const frame = page.locator('iframe.playground').last().contentFrame()
+  await settled(page)
+  for (const made of [1, 2]) {
+    const button = frame.locator('.members button.work').first()
+    await button.evaluate((element) => element.scrollIntoView({ block: 'start' }))
+    await button.tap()
+    await says(frame, `Step ${made}.`)
+  }
+  await says(frame, 'A claim is broken')
+  for (const pixels of [0, 300]) {
+    await page.evaluate(`scrollBy(0, ${pixels})`)
+    await page.waitForFunction(`{
+      const frame = [...document.querySelectorAll('iframe.playground')].at(-1)
+      const { top, bottom } = frame.contentDocument.querySelector('.verdict').getBoundingClientRect()
+      const offset = frame.getBoundingClientRect().top
+      offset + top >= document.querySelector('header').offsetHeight && offset + bottom <= innerHeight
+    }`)
+  }
+})
+
 async function open(
   context: TestContext,
   path: string,
@@ -400,6 +567,10 @@ async function open(
   }`)
   await page.goto(`${address}course/${path}`)
   return { page, frame: page.locator('iframe.playground').first().contentFrame() }
+}
+
+async function settledSite(page: Page): Promise<void> {
+  await page.waitForFunction(`Boolean(document.querySelector('#app').__vue_app__)`)
 }
 
 /** Waits until the page has started and each playground has its height, so that no button moves under a click. */

@@ -6,7 +6,7 @@ import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemir
 import { classHighlighter } from '@lezer/highlight'
 
 export interface Editor {
-  /** The student can undo an assignment. */
+  /** The student can undo an assignment, which is not reported as a change. */
   text: string
   close(): void
 }
@@ -14,10 +14,10 @@ export interface Editor {
 export interface EditorOptions {
   readonly text: string
   readonly label: string
-  /** For answers and schedules, in which `#` starts a comment. Default: TypeScript. */
-  readonly isPlain?: boolean
+  /** For answers and schedules, in which `#` starts a comment. Otherwise the text is TypeScript. */
+  readonly isPlain: boolean
   readonly onRun: () => void
-  readonly onChange?: (text: string) => void
+  readonly onChange: (text: string) => void
 }
 
 const plainLanguage = StreamLanguage.define({
@@ -47,7 +47,9 @@ export function openEditor(parent: Element, { text, label, isPlain, onRun, onCha
       ]),
       EditorView.lineWrapping,
       EditorView.contentAttributes.of({ 'aria-label': label, ...(!isPlain && { lang: 'en' }), tabindex: '0' }),
-      EditorView.updateListener.of(({ docChanged, state }) => docChanged && onChange?.(state.doc.toString())),
+      EditorView.updateListener.of(({ docChanged, state, transactions }) => {
+        if (docChanged && !transactions.some((each) => each.isUserEvent('replace'))) onChange(state.doc.toString())
+      }),
     ],
   })
   return {

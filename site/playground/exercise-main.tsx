@@ -1,7 +1,6 @@
 /** Starts the frame of the exercise that its query names. The statement is in the page around it. */
 import { render } from 'preact'
 import { language } from '../../src/console/page/page-language.ts'
-import { Draft } from './draft.ts'
 import { ExercisePanel } from './exercise-panel.tsx'
 import { frameRoot } from './frame.ts'
 import type { Sheet } from './grader-messages.ts'
@@ -13,10 +12,5 @@ open().catch(({ message }: Error) => render(<p class="notice bad">{message}</p>,
 async function open(): Promise<void> {
   const name = new URLSearchParams(location.search).get('exercise') ?? ''
   const sheet = JSON.parse(await fetchText(`${language}/exercise/${encodeURIComponent(name)}.json`)) as Sheet
-  const draft = new Draft(sheet.name, sheet.skeleton)
-  draft.onChange = () => render(<ExercisePanel sheet={sheet} draft={draft} />, root)
-  draft.onChange()
-  addEventListener('beforeunload', (event) => {
-    if (!draft.isKept && draft.text !== sheet.skeleton) event.preventDefault()
-  })
+  render(<ExercisePanel sheet={sheet} />, root)
 }

@@ -4,15 +4,17 @@ import { useLayoutEffect, useMemo, useReducer, useRef, useState } from 'preact/h
 import { language } from '../../src/console/page/page-language.ts'
 import { Button, visible } from '../../src/console/page/page-elements.tsx'
 import { SpaceTime } from '../../src/console/page/space-time/space-time-picture.tsx'
+import { page } from './address.ts'
 import { download } from './download.ts'
-import type { Draft } from './draft.ts'
-import { type Editor, openEditor } from './editor.ts'
+import { DraftEditor, useDraft } from './draft-editor.tsx'
 import { t } from './exercise-words.ts'
 import { Grader } from './grader.ts'
 import { type Counterexample, graderPath, type Report, type Sheet } from './grader-messages.ts'
+import { keepRun, keptRun } from './kept-runs.ts'
 import type { Run } from './messages.ts'
-import { RunPanel, Tool } from './playground.tsx'
+import { RunPanel } from './playground.tsx'
 import { Session } from './session.ts'
+import { Either, Tool } from './tool.tsx'
 
 type Check = Report['checks'][number]
 type Standing =
@@ -20,11 +22,12 @@ type Standing =
   | { readonly kind: 'grading'; readonly share: number }
   | { readonly kind: 'graded'; readonly report: Report; readonly text: string }
 
-export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonly draft: Draft }): JSX.Element {
+export function ExercisePanel({ sheet }: { readonly sheet: Sheet }): JSX.Element {
   const { name, fileName, skeleton } = sheet
+  const draft = useDraft(page, `cardumen:exercise:${name}`, skeleton)
+  const [played] = useState(() => sheet.run && { ...sheet.run, moves: keptRun()?.moves ?? [] })
   const [standing, setStanding] = useState<Standing>({ kind: 'ungraded', why: t.ungraded })
   const [shown, setShown] = useState<Counterexample & { readonly check: Check }>()
-  const [replaced, setReplaced] = useState<{ readonly before: string; readonly after: string }>()
   const grader = useRef<Grader>(undefined)
   const status = useRef<HTMLParagraphElement>(null)
   const heading = useRef<HTMLHeadingElement>(null)
@@ -35,10 +38,6 @@ export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonl
     requestAnimationFrame(() => requestAnimationFrame(() => heading.current?.scrollIntoView({ block: 'center' })))
   }, [shown])
 
-  const replace = (after: string): void => {
-    if (after !== draft.text) setReplaced({ before: draft.text, after })
-    draft.write(after)
-  }
   const giveUp = (own: Grader | undefined, why: string): void => {
     if (own?.isClosed !== false) return
     own.close()
@@ -53,7 +52,7 @@ export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonl
     try {
       if (moves !== undefined) {
         status.current?.scrollIntoView({ block: 'center' })
-        replace(`${(await own.ask({ kind: 'write', name, moves, language })).join('\n')}\n`)
+        draft.replace(`${(await own.ask({ kind: 'write', name, moves, language })).join('\n')}\n`)
       }
       const { text } = draft
       let answer = await own.ask({ kind: 'grade', name, text, language })
@@ -75,29 +74,24 @@ export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonl
   }
 
   const isGrading = standing.kind === 'grading'
-  const canUndo = replaced?.after === draft.text && replaced.before !== skeleton
-  const run = shown?.kind === 'schedule' ? shown.run : sheet.run
+  const run = shown?.kind === 'schedule' ? shown.run : played
   return (
     <>
-      <p class={draft.isKept ? 'quiet' : 'notice warning'} role="status">
-        {draft.isKept ? `${t.kept} ${t.keys}` : t.notKept}
-      </p>
-      <DraftEditor draft={draft} isPlain={!fileName.endsWith('.ts')} onRun={() => void grade()} />
+      <DraftEditor
+        draft={draft}
+        texts={{ label: t.solution, keys: t.keys, restore: t.reset }}
+        isPlain={!fileName.endsWith('.ts')}
+        onRun={() => void grade()}
+      />
       <div class="tools">
         <button
           type="button"
           class="main"
           onClick={() => (isGrading ? giveUp(grader.current, t.stopped) : void grade())}
         >
-          {isGrading ? t.stop : t.grade}
+          <Either is={isGrading} yes={t.stop} no={t.grade} />
         </button>
         <Button onClick={() => download(fileName, draft.text)}>{t.download(fileName)}</Button>
-        <Tool
-          isOn={canUndo || draft.text !== skeleton}
-          onClick={() => (canUndo ? draft.write(replaced.before) : replace(skeleton))}
-        >
-          {canUndo ? t.undo : t.reset}
-        </Tool>
       </div>
       <p ref={status} class="grade notice" role="status">
         <Summary standing={standing} text={draft.text} />
@@ -114,23 +108,6 @@ export function ExercisePanel({ sheet, draft }: { readonly sheet: Sheet; readonl
       )}
     </>
   )
-}
-
-function DraftEditor(props: {
-  readonly draft: Draft
-  readonly isPlain: boolean
-  readonly onRun: () => void
-}): JSX.Element {
-  const { draft, isPlain, onRun } = props
-  const parent = useRef<HTMLDivElement>(null)
-  const editor = useRef<Editor>(undefined)
-  useLayoutEffect(() => {
-    if (parent.current === null) return
-    const onChange = (text: string): void => draft.write(text)
-    editor.current ??= openEditor(parent.current, { text: draft.text, label: t.solution, isPlain, onRun, onChange })
-    if (editor.current.text !== draft.text) editor.current.text = draft.text
-  }, [draft.text])
-  return <div ref={parent} class="editor" />
 }
 
 function Summary({ standing, text }: { readonly standing: Standing; readonly text: string }): JSX.Element {
@@ -196,7 +173,10 @@ function Schedule(props: {
   const session = useMemo(() => new Session(run, graderPath), [run])
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0)
   useLayoutEffect(() => {
-    session.onChange = redraw
+    session.onChange = () => {
+      if (onUse !== undefined) keepRun(session.run)
+      redraw()
+    }
     void session.change(() => ({}))
     return () => session.close()
   }, [session])
@@ -207,7 +187,7 @@ function Schedule(props: {
           {t.use}
         </Tool>
       )}
-      <RunPanel session={session} first={run} isManual={onUse !== undefined} />
+      <RunPanel session={session} first={{ ...run, ...(onUse && { moves: [] }) }} isManual={onUse !== undefined} />
     </div>
   )
 }

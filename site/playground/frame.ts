@@ -1,4 +1,6 @@
 /** Makes a frame look like a part of the page around it. */
+import { steadyPointer } from './steady-pointer.ts'
+import { warnOfUnsavedWork } from './tab-memory.ts'
 
 /** Returns the element to fill. The frame takes its height. */
 export function frameRoot(): HTMLElement {
@@ -6,7 +8,9 @@ export function frameRoot(): HTMLElement {
   new ResizeObserver(() => {
     ;(frameElement as HTMLElement | null)?.style.setProperty('height', `${root.offsetHeight}px`)
   }).observe(root)
-  if (frameElement !== null) followTheme(parent.document.documentElement)
+  steadyPointer(root)
+  if (frameElement === null) warnOfUnsavedWork(window)
+  else followTheme(parent.document.documentElement)
   return root
 }
 

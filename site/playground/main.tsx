@@ -5,6 +5,7 @@
 import { render } from 'preact'
 import { givenRun, link, linkedRun, page } from './address.ts'
 import { frameRoot } from './frame.ts'
+import { type KeptRun, keepRun, keptRun } from './kept-runs.ts'
 import type { Run } from './messages.ts'
 import { Playground } from './playground.tsx'
 import { Session } from './session.ts'
@@ -23,9 +24,9 @@ async function open(): Promise<void> {
   const linked = await linkedRun().catch((error: Error) => error)
   if (linked === undefined && session !== undefined) return
   session?.close()
-  const run = linked instanceof Error ? undefined : linked
-  const waiting = run?.code === undefined ? undefined : run
-  const opened = new Session(waiting === undefined ? (run ?? givenRun) : givenRun)
+  const run = linked instanceof Error ? undefined : startOf(linked)
+  const waiting = run?.isWaiting === true ? run : undefined
+  const opened = new Session(waiting === undefined && run !== undefined ? run : givenRun)
   const key = ++openings
   const show = (): void => render(<Playground key={key} session={opened} linked={waiting} />, root)
   session = opened
@@ -35,10 +36,21 @@ async function open(): Promise<void> {
   if (session !== opened) return
   // Only what the student does changes the URL, which may hold the run of another playground.
   let shown: Run = opened.run
+  if (run !== undefined) keepRun(waiting ?? shown)
+  if (run !== undefined && page.location.hash === '') link(waiting ?? shown)
   opened.onChange = () => {
-    if (opened.run !== shown) link((shown = opened.run))
+    if (opened.run !== shown) {
+      shown = opened.run
+      keepRun(shown)
+      link(shown)
+    }
     show()
   }
   show()
   if (linked !== undefined) frameElement?.scrollIntoView()
+}
+
+function startOf(linked: Run | undefined): KeptRun | undefined {
+  if (linked === undefined) return keptRun()
+  return linked.code === undefined ? linked : { ...linked, isWaiting: true }
 }

@@ -4,11 +4,14 @@ import { useEffect, useState } from 'preact/hooks'
 import { Text, visible } from '../../src/console/page/page-elements.tsx'
 import { givenRun, offersAll } from './address.ts'
 import { Board } from './board.tsx'
-import { CodePanel } from './code-panel.tsx'
+import type { CodePanelProps } from './code-panel.tsx'
 import { download } from './download.ts'
+import { useInView } from './in-view.ts'
+import { algorithmOf, keptRun } from './kept-runs.ts'
 import { movesMax, type Run, type Setting, type View } from './messages.ts'
 import { fetchText } from './runner.ts'
 import type { Session } from './session.ts'
+import { Either, Tool } from './tool.tsx'
 import { t } from './words.ts'
 
 /** @param linked - a run from the URL whose code waits for a click. */
@@ -16,25 +19,25 @@ export function Playground(props: { readonly session: Session; readonly linked: 
   const { session } = props
   const { run, view } = session
   const [linked, setLinked] = useState(props.linked)
-  const [editor, setEditor] = useState<'shown' | 'hidden' | undefined>(linked && 'shown')
-  const [algorithm = ''] = (linked ?? run).variant.split(',')
+  const [editor, setEditor] = useState<'shown' | 'hidden' | undefined>(
+    (linked ?? run).code === undefined ? undefined : 'shown',
+  )
+  const algorithm = algorithmOf(linked ?? run)
   const change = (changed: (from: Run) => Partial<Run>): void => void session.change(changed)
   const runCode = (code: string | undefined): void => {
     setLinked(undefined)
-    change(() => ({ ...linked, code }))
+    change(() => ({ ...(linked && { variant: linked.variant, members: linked.members, moves: linked.moves }), code }))
   }
   const save = async (): Promise<void> => {
     await session.change(() => ({ action: { kind: 'save' } }))
     if (session.view?.file !== undefined) download(`${algorithm}.jsonl`, session.view.file)
   }
+  // After a reload, the link has the code that the student has run last, and the draft may be newer.
+  const foreign = linked?.code === keptRun(algorithm)?.code ? undefined : linked?.code
   const codePanel = editor !== undefined && (
-    <CodePanel
-      key={algorithm}
-      {...{ algorithm }}
-      code={(linked ?? run).code}
-      isHidden={editor === 'hidden'}
-      onRun={runCode}
-    />
+    <div hidden={editor === 'hidden'}>
+      <LazyCodePanel key={algorithm} {...{ algorithm, foreign }} onRun={runCode} />
+    </div>
   )
   const hasMoves = run.moves.length > 0
   // The editor has one place in both cases, so that it keeps its text when the code of a link has run.
@@ -45,7 +48,9 @@ export function Playground(props: { readonly session: Session; readonly linked: 
           {offersAll ? (
             <Picker
               name={algorithm}
-              onPick={(variant) => change(() => ({ variant, members: undefined, moves: [], code: undefined }))}
+              onPick={(variant) =>
+                change(() => ({ variant, members: undefined, moves: [], code: undefined, ...keptRun(variant) }))
+              }
             />
           ) : (
             <b>{visible(algorithm)}</b>
@@ -59,6 +64,7 @@ export function Playground(props: { readonly session: Session; readonly linked: 
           ))}
           <button
             type="button"
+            class="once"
             aria-expanded={editor === 'shown'}
             onClick={() => setEditor(editor === 'shown' ? 'hidden' : 'shown')}
           >
@@ -75,6 +81,24 @@ export function Playground(props: { readonly session: Session; readonly linked: 
       {linked === undefined && <RunPanel session={session} first={givenRun} />}
     </>
   )
+}
+
+function LazyCodePanel(props: Omit<CodePanelProps, 'original'>): JSX.Element {
+  const [loaded, setLoaded] = useState<{ Panel: (props: CodePanelProps) => JSX.Element; original: string } | Error>()
+  useEffect(() => {
+    Promise.all([
+      import('./code-panel.tsx').catch(() => Promise.reject(new Error(t.notLoaded('code-panel.js')))),
+      fetchText(`algorithms/${encodeURIComponent(props.algorithm)}.txt`),
+    ]).then(([{ CodePanel }, original]) => setLoaded({ Panel: CodePanel, original }), setLoaded)
+  }, [])
+  if (loaded === undefined) return <p class="quiet">{t.loading}</p>
+  if (loaded instanceof Error)
+    return (
+      <p class="notice bad" role="alert">
+        {loaded.message}
+      </p>
+    )
+  return <loaded.Panel {...props} original={loaded.original} />
 }
 
 export function RunPanel(props: {
@@ -111,7 +135,7 @@ export function RunPanel(props: {
         </Tool>
         {!isManual && (
           <Tool isOn={isOpen} onClick={() => (activity === 'searching' ? session.stop() : void session.search(false))}>
-            {activity === 'searching' ? t.stop : t.search}
+            <Either is={activity === 'searching'} yes={t.stop} no={t.search} />
           </Tool>
         )}
         <span class="together">
@@ -119,7 +143,7 @@ export function RunPanel(props: {
             isOn={isOpen}
             onClick={() => (activity === 'playing' ? session.stop() : void session.play(seed, hasFaults))}
           >
-            {activity === 'playing' ? t.pause : t.play}
+            <Either is={activity === 'playing'} yes={t.pause} no={t.play} />
           </Tool>
           <label>
             {t.seed}
@@ -138,7 +162,11 @@ export function RunPanel(props: {
       </div>
       <Verdict session={session} />
       {view !== undefined && (
-        <Board view={view} onMove={(move) => change(({ moves }) => ({ moves: [...moves, move] }))} />
+        <Board
+          key={`${run.variant} ${run.members}`}
+          view={view}
+          onMove={(move) => change(({ moves }) => ({ moves: [...moves, move] }))}
+        />
       )}
     </>
   )
@@ -157,8 +185,9 @@ function Verdict({ session }: { readonly session: Session }): JSX.Element {
     departures.length > 0 && `${t.left} ${departures.map((each) => t.departures[each]).join('; ')}.`,
   ].filter(Boolean)
   const canSearchOutside = action?.kind === 'search' && !action.leavesAssumptions && search?.verdict !== 'violated'
+  const element = useInView<HTMLDivElement>(isBad || view?.blocked !== undefined)
   return (
-    <div class={`verdict notice ${isBad ? 'bad' : isOdd ? 'warning' : ''}`} role="status">
+    <div ref={element} class={`verdict notice ${isBad ? 'bad' : isOdd ? 'warning' : ''}`} role="status">
       {error !== undefined ? (
         <Text>{error}</Text>
       ) : view === undefined ? (
@@ -188,19 +217,6 @@ function standing({ moves, violation, blocked, isAtRest }: View): ComponentChild
         <Text>{text.replace(/\.?$/, '.')}</Text>
       </b>
     </>
-  )
-}
-
-/** A button that keeps the focus when it is switched off. */
-export function Tool(props: {
-  readonly isOn: boolean
-  readonly onClick: () => void
-  readonly children: string
-}): JSX.Element {
-  return (
-    <button type="button" aria-disabled={!props.isOn} onClick={() => props.isOn && props.onClick()}>
-      {props.children}
-    </button>
   )
 }
 
