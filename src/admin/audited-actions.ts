@@ -30,7 +30,7 @@ export const actsByAction: ReadonlyMap<unknown, AuditAct> = new Map([
 ])
 
 /** Viewers read the audit, so it never has the value of a message or the arguments of a run. */
-const unrecorded: ReadonlySet<string> = new Set(['json', 'value', 'carried', 'revision'])
+const unrecorded: ReadonlySet<string> = new Set(['json', 'value', 'carried', 'revision', 'wasFailed', 'failedKeys'])
 
 /** Such as `order-42 force=true`, or `state="failed"` for all that a filter matches. */
 export function subjectText(names: readonly unknown[], details: object): string {

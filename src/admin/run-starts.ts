@@ -5,7 +5,8 @@ import { abridged } from '../base/text.ts'
 import { workName as programsWork } from '../services/detached/interface.ts'
 import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
 import { findRun, readDeclaration, releasedModules, wholeValueOf } from '../services/durable/runs/read/inspect.ts'
-import type { StartedRun, StartOptions } from '../services/durable/run-types.ts'
+import type { RefusedFork, ReplacedOnce } from '../services/durable/runs/client.ts'
+import type { Exclusion, StartedRun, StartOptions } from '../services/durable/run-types.ts'
 import type { System } from '../services/system.ts'
 import { checkText } from '../store/engine-request.ts'
 import { editedArguments } from './edited-arguments.ts'
@@ -59,14 +60,37 @@ export async function argumentsOf({ internals }: System, key: string): Promise<u
   return (await wholeValueOf(member.engine, contents, { key: run.key, part: 'input' })) as unknown[]
 }
 
+/**
+ * A tool takes up the work of a failed run once, unless the operator includes the runs that were forked.
+ * @param wasFailed - the operator has decided on a view in which the run had not succeeded.
+ */
+export function onceUnless(include: readonly Exclusion[] = [], wasFailed = false): ReplacedOnce | undefined {
+  return include.includes('forked') ? undefined : { wasFailed }
+}
+
 /** @param edited - undefined keeps all arguments. */
 export async function startAgain(
   system: System,
   key: string,
   edited: readonly unknown[] | undefined,
   newKey: string | undefined,
-): Promise<StartedRun> {
+  once: ReplacedOnce | undefined,
+): Promise<StartedRun | RefusedFork> {
   const stored = await argumentsOf(system, key)
   const args = edited === undefined ? stored : editedArguments(stored, edited)
-  return await system.internals.runs.startAgain(key, args, { key: newKey })
+  return await system.internals.runs.startAgain(key, args, { key: newKey, once })
+}
+
+/** For the command line. @throws CardumenError `run-exists`. */
+export function unlessRefused(key: string, answer: StartedRun | RefusedFork): StartedRun {
+  if (!('reason' in answer)) return answer
+  const fact =
+    answer.reason === 'forked' ? `already started again as ${JSON.stringify(answer.fork)}` : 'retried meanwhile'
+  throw new CardumenError(
+    'run-exists',
+    `The work of the run ${JSON.stringify(key)} was ${fact}, so nothing was started.`,
+    {
+      hint: 'To repeat its effects all the same, add --include forked.',
+    },
+  )
 }

@@ -23,7 +23,7 @@ const exclusionTexts = { cancelled: 'cancelled', forked: 'already started again'
 
 export const includeOption = option(
   '--include <kinds>',
-  'with --retry of many: also the runs that it leaves out: cancelled, forked, or cancelled,forked',
+  'also the runs that a retry of many, or a new start, leaves out: cancelled, forked, or cancelled,forked',
   (text: string): Exclusion[] =>
     text.split(',').map((name) => {
       const exclusion = exclusions.find((each) => each === name)

@@ -195,8 +195,10 @@ export const runsCommand = defineCommand({
 async function fork(options: Options, key: string | undefined, step: string): Promise<void> {
   if (key === undefined) throw usageError('--fork needs the key of a run.')
   await using system = await joinExisting(options)
-  const { newKey, occurrence, force } = options
-  const run = await system.runs.get(key).fork(step, { key: newKey, occurrence, force })
+  const { newKey, occurrence, force, include } = options
+  const { onceUnless, unlessRefused } = await import('../../admin/run-starts.ts')
+  const forking = { key: newKey, occurrence, force, once: onceUnless(include) }
+  const run = unlessRefused(key, await system.internals.runs.startAgain(key, step, forking))
   print(options.json === true ? JSON.stringify({ key: run.key, forkedFrom: key, isNew: run.isNew }) : run.key)
 }
 
@@ -276,8 +278,8 @@ function checkUsage(options: Options, key: string | undefined): void {
     throw usageError('--force needs --cancel, --retry or --fork.')
   if ((options.occurrence ?? options.newKey) !== undefined && options.fork === undefined)
     throw usageError('--occurrence and --new-key need --fork.')
-  if (options.include !== undefined && (!options.retry || key !== undefined))
-    throw usageError('--include needs --retry and a filter.')
+  if (options.include !== undefined && options.fork === undefined && (!options.retry || key !== undefined))
+    throw usageError('--include needs --retry and a filter, or --fork.')
   if (options.descendants && !options.cancel) throw usageError('--descendants needs --cancel.')
   if (options.keepChildren && !options.purge) throw usageError('--keep-children needs --purge.')
   if (options.waiveUndos && !options.purge) throw usageError('--waive-undos needs --purge.')
@@ -517,6 +519,7 @@ async function show(
     member: run.member,
     parent: run.parent,
     'fork of': run.forkedFrom,
+    'replaced by': run.replacedBy,
     'old key': run.movedFrom,
     tags: run.tags?.join(', '),
     awaits: awaitedText(run),

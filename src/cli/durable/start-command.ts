@@ -25,6 +25,7 @@ import { Interruption } from '../shell/interruption.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { jsonOperand } from '../shell/json-operand.ts'
 import { note, print } from '../shell/terminal.ts'
+import { includeOption } from './printed-run-changes.ts'
 
 type Options = OptionsOf<typeof sharedInputs>
 
@@ -78,11 +79,12 @@ export const rerunCommand = defineCommand({
   name: 'rerun',
   summary: 'start a run again, with the same or edited arguments',
   description:
-    'Starts a new run with the function, queue, settings and context of another, and prints its key. Every step runs again, and the original stays as it is.\nArguments that you give replace all of the old ones. A part that is as --show prints it keeps its stored value, also if it is hidden.',
+    'Starts a new run with the function, queue, settings and context of another, and prints its key. Every step runs again. A run that has failed or was cancelled is started again only once.\nArguments that you give replace all of the old ones. A part that is as --show prints it keeps its stored value, also if it is hidden.',
   inputs: [
     argument('<key>', 'the key of the original run'),
     option('--show', 'only print its arguments, as a JSON list to edit').conflicts(['file', 'wait', 'newKey']),
     option('--new-key <key>', 'the key of the new run, which makes the command safe to repeat'),
+    includeOption,
     ...sharedInputs,
   ],
   examples: [
@@ -94,10 +96,11 @@ export const rerunCommand = defineCommand({
   async run(options, key: string, values: readonly string[] = []) {
     if (options.show && values.length > 0) throw usageError('--show takes no arguments after the key.')
     const edited = await givenArguments(options, values)
-    const { argumentsOf, startAgain } = await import('../../admin/run-starts.ts')
+    const { argumentsOf, onceUnless, startAgain, unlessRefused } = await import('../../admin/run-starts.ts')
     await using system = await joinExisting(options)
     if (options.show) return print(argumentsText(await argumentsOf(system, key)))
-    return await report(await startAgain(system, key, edited, options.newKey), options)
+    const answer = await startAgain(system, key, edited, options.newKey, onceUnless(options.include))
+    return await report(unlessRefused(key, answer), options)
   },
 })
 

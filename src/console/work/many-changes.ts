@@ -4,7 +4,11 @@ import { changesAtOnce } from '../../admin/run-changes.ts'
 import type { KeptRun, UnchangedRun } from '../../services/durable/run-types.ts'
 
 export type Reason =
-  UnchangedRun['reason'] | Exclude<KeptRun['reason'], 'fork' | 'shared' | 'ancestor'> | 'removed' | 'malformed'
+  | UnchangedRun['reason']
+  | Exclude<KeptRun['reason'], 'fork' | 'shared' | 'ancestor'>
+  | 'removed'
+  | 'malformed'
+  | 'retried'
 export interface Unchanged {
   readonly reason: Reason
   readonly canForce?: boolean

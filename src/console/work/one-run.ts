@@ -13,6 +13,7 @@ import {
   lastEventOffset,
   outlineOf,
   owingChildOf,
+  startedForksOf,
   type StepChoice,
   type StoredRun,
   type TimedStep,
@@ -25,9 +26,11 @@ import { type ConsoleContext, query } from '../console-operation.ts'
 import { rowsPerPage } from './list-bounds.ts'
 import { programFacts } from './listed-programs.ts'
 import { idText } from './resources.ts'
+import { awaitsRetry } from './run-matches.ts'
 import { longText, problemText, shortText, wholeText } from './value-text.ts'
 
 const messagesMax = 20
+const forksMax = 20
 const linesMax = 500
 const eventsMax = 100
 const longTimelinesMax = 3
@@ -68,6 +71,8 @@ export function oneRunOperations({ system }: ConsoleContext) {
         return {
           ...rest,
           program: await programFacts(system, outline),
+          forks: (await startedForksOf(member.engine, run)).keys.slice(-forksMax),
+          awaitsRetry: awaitsRetry(state.kind),
           counts,
           orders,
           last,

@@ -1,11 +1,12 @@
 /** What the page can do to a run, whether it has chosen one or many. */
 import { parseExactJson } from '../../base/exact-json.ts'
 import { changeQuietly, exclusionsFor } from '../../admin/run-changes.ts'
+import { onceUnless } from '../../admin/run-starts.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
+import { listOf, objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { keyOfText } from '../../platform/run-keys.ts'
-import type { Exclusion } from '../../services/durable/run-types.ts'
+import { type Exclusion, exclusions } from '../../services/durable/run-types.ts'
 import type { System } from '../../services/system.ts'
 import { type ChangeAnswer, countUnchanged, type Outcome } from './many-changes.ts'
 import { problemText } from './value-text.ts'
@@ -26,28 +27,31 @@ export const actionFields = {
   /** The value of the message. An empty text sends none. */
   json: optional(text(32_768)),
   occurrence: optional(wholeNumber()),
+  /** The runs that the user has asked a retry or a fork not to leave out. */
+  include: optional(listOf(oneOf(...exclusions), exclusions.length)),
 }
 
 export type RunAction = NonNullable<ReturnType<typeof objectOf<typeof actionFields>>['~standard']['types']>['output']
 
 /** The kinds of runs that this action leaves out when it applies to many. */
 export function exclusionsOf(action: RunAction['action'], include?: readonly Exclusion[], state?: string): Exclusion[] {
-  return exclusionsFor(include, state).filter(
-    (each) => action === 'retry' || (action === 'fork' && each === 'cancelled'),
-  )
+  return action === 'retry' || action === 'fork' ? exclusionsFor(include, state) : []
 }
 
 /**
  * Checks the action once, and returns the function that applies it to a run.
- * @param unless - set for a change of many runs. That does not wait for each run to check its message.
+ * @param many - what a change of many runs leaves out. Unset for a single run. Only that waits for the check of its message.
+ * @param wasFailed - whether the page has shown the run as failed, cancelled or stopped.
  * @throws CardumenError `input-refused`.
  */
 export function actorOf(
   { runs, internals }: System,
   given: RunAction,
-  unless?: readonly Exclusion[],
+  many: readonly Exclusion[] | undefined,
+  wasFailed: (key: string) => boolean,
 ): (key: string) => Promise<ChangeAnswer> {
   const { action, force = false, descendants = false, skipUnasked = false, name = '', json = '', occurrence } = given
+  const unless = many ?? exclusionsOfOne(given)
   if (action === 'retry' || action === 'cancel')
     return (key) => changeQuietly(runs, key, { retry: action === 'retry', force, descendants, skipUnasked, unless })
   if (action === 'runNow') return (key) => changeQuietly(runs, key, { runNow: true })
@@ -57,11 +61,14 @@ export function actorOf(
   if ((action === 'send' ? name.trim() : name) === '')
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork')
-    return async (key) =>
-      (await internals.runs.previewExclusion(key, unless ?? [])) ??
-      (await runs.get(key).fork(name, { occurrence, force })).key
+    return async (key) => {
+      const cancelled = await internals.runs.previewExclusion(key, many?.includes('cancelled') ? ['cancelled'] : [])
+      const once = onceUnless(given.include, wasFailed(key))
+      const answer = cancelled ?? (await internals.runs.startAgain(key, name, { occurrence, force, once }))
+      return 'reason' in answer ? answer : answer.key
+    }
   const value = valueOf(json)
-  const isForOne = unless === undefined
+  const isForOne = many === undefined
   return (key) =>
     internals.runs
       .sendManually(key, { name, value, awaitsVerdict: isForOne })
@@ -69,6 +76,12 @@ export function actorOf(
         ({ refusal }) => refusal === undefined || ({ reason: 'malformed', detail: problemText(refusal) } as const),
         unlessEnded,
       )
+}
+
+/** The page asks for `force` because of a cleanup. That must not also repeat the work of a fork. */
+function exclusionsOfOne({ force, include }: RunAction): readonly Exclusion[] | undefined {
+  if (include?.includes('forked') === true) return []
+  return force === true ? ['forked'] : undefined
 }
 
 /** One search finds the descendants of all the runs. Adds them to the outcome. */

@@ -17,7 +17,7 @@ import type { Exclusion } from '../../services/durable/run-types.ts'
 import type { ConsoleContext } from '../console-operation.ts'
 import { patternOf } from './failure-groups.ts'
 import { type FoundRuns, NewestRuns } from './newest-runs.ts'
-import type { Match, RunFilter } from './run-matches.ts'
+import { type Match, type RunFilter, storedStateOf } from './run-matches.ts'
 
 const answerMsMax = 500
 
@@ -53,7 +53,7 @@ export class RunFinder {
   async findAll(filter: RunFilter): Promise<Match[]> {
     const { system, signal } = this.#context
     const { engine } = system.internals.member
-    const state = filter.state === 'stuck' ? undefined : filter.state
+    const state = storedStateOf(filter)
     const criteria = { ...(await this.#criteriaOf(filter)), state, isUnfinished: filter.state === 'stuck' }
     const runs: ListedRun[] = []
     for await (const entries of pagesOfRuns(engine, criteria)) {
@@ -148,12 +148,14 @@ function markExclusions(runs: Map<string, Match>): void {
   for (const [key, run] of runs) {
     const found = new Set<Exclusion>()
     const lineage = new Set([run])
+    let isReplaced = false
     for (const { summary, awaiter } of lineage) {
       if (summary.state === 'cancelled') found.add('cancelled')
-      if (forked.has(summary.key)) found.add('forked')
+      isReplaced ||= summary.replacedBy !== undefined && run.summary.state === 'failed'
+      if (forked.has(summary.key) || summary.replacedBy !== undefined) found.add('forked')
       const parent = runs.get(awaiter ?? '')
       if (parent !== undefined) lineage.add(parent)
     }
-    if (found.size > 0) runs.set(key, { ...run, exclusions: [...found] })
+    if (found.size > 0) runs.set(key, { ...run, exclusions: [...found], isReplaced })
   }
 }

@@ -10,9 +10,20 @@ import { failureGroupsOf, patternOf } from './failure-groups.ts'
 import { pageOf } from './list-bounds.ts'
 import type { FoundRuns } from './newest-runs.ts'
 import { ListedPrograms } from './listed-programs.ts'
-import { actions, exclusionsOf } from './run-actions.ts'
+import { actions } from './run-actions.ts'
 import { problemText } from './value-text.ts'
-import { type Action, allows, exclusionOf, isEnd, isInState, type Match, type RunFilter } from './run-matches.ts'
+import {
+  type Action,
+  allows,
+  exclusionOf,
+  isEnd,
+  isInState,
+  type Match,
+  type RunFilter,
+  shownStateOf,
+  storedStateOf,
+  awaitsRetry,
+} from './run-matches.ts'
 import type { RunFinder } from './run-finder.ts'
 
 /** The groups of runs, in the order of the list. A run is stuck if it has a problem, whatever its state. */
@@ -38,7 +49,8 @@ export function runLister(system: ConsoleContext['system'], finder: RunFinder) {
     const cutStates = older.map(({ state }) => state)
     const wanted = runs.filter((run) => isInState(run, filter))
     const mayHideStuck = !cutStates.every(isEnd)
-    const isCut = filter.state === 'stuck' ? mayHideStuck : cutStates.some((state) => state === (filter.state ?? state))
+    const isCut =
+      filter.state === 'stuck' ? mayHideStuck : cutStates.some((state) => state === (storedStateOf(filter) ?? state))
     const { rows, ...position } = pageOf({ rows: wanted.sort(byUrgency), isCut }, page)
     return {
       ...position,
@@ -69,6 +81,8 @@ async function shownRows(rows: readonly Match[], engine: Engine, listedPrograms:
     ...paused[at],
     program: programs[at],
     members: run.members,
+    isReplaced: run.isReplaced === true,
+    awaitsRetry: awaitsRetry(run.summary.state),
     exclusions: run.exclusions ?? [],
     problem: problemText(run.problem),
     actions: actions.filter((action) => allows(run, action, {})),
@@ -81,8 +95,8 @@ function countsByState(
 ): Partial<Record<NonNullable<RunFilter['state']>, number>> {
   const counts: ReturnType<typeof countsByState> = {}
   for (const { state, count } of older) counts[state] = count
-  for (const { summary, problem } of runs)
-    for (const name of problem === undefined ? [summary.state] : ([summary.state, 'stuck'] as const))
+  for (const run of runs)
+    for (const name of run.problem === undefined ? [shownStateOf(run)] : ([shownStateOf(run), 'stuck'] as const))
       counts[name] = (counts[name] ?? 0) + 1
   return counts
 }
@@ -90,15 +104,16 @@ function countsByState(
 /** How many of these runs each bulk change would reach or leave out, in all and for each group of failures. */
 function bulkChangesOf(wanted: readonly Match[], filter: RunFilter, include: Asked['include']) {
   const allowing = (action: Action): Match[] => wanted.filter((run) => allows(run, action, filter))
-  const failures = failureGroupsOf(wanted.map(({ summary }) => summary))
+  const failures = failureGroupsOf(wanted.flatMap(({ summary, isReplaced }) => (isReplaced === true ? [] : summary)))
+  const byPattern = (runs: readonly Match[]): Map<string | undefined, Match[]> =>
+    Map.groupBy(runs, ({ summary, isReplaced }) => (isReplaced === true ? undefined : patternOf(summary)))
   const unless = exclusionsFor(include, filter.state)
   const retriable = allowing('retry')
-  const retried = retriable.filter((run) => exclusionOf(run, unless) === undefined)
-  const retriedByPattern = Map.groupBy(retried, ({ summary }) => patternOf(summary))
-  const unlessForFork = exclusionsOf('fork', include, filter.state)
+  const retried = retriable.filter((run) => exclusionOf(run, 'retry', unless) === undefined)
+  const retriedByPattern = byPattern(retried)
   const forkable = allowing('fork')
-  const forked = forkable.filter((run) => exclusionOf(run, unlessForFork) === undefined)
-  const forkedByPattern = Map.groupBy(forked, ({ summary }) => patternOf(summary))
+  const forked = forkable.filter((run) => exclusionOf(run, 'fork', unless) === undefined)
+  const forkedByPattern = byPattern(forked)
   return {
     failures: failures.slice(0, failureGroupsMax).map((group) => ({
       ...group,
@@ -108,7 +123,6 @@ function bulkChangesOf(wanted: readonly Match[], filter: RunFilter, include: Ask
     failureCount: failures.length,
     unless,
     leftOut: retriable.length - retried.length,
-    unlessForFork,
     leftOutOfFork: forkable.length - forked.length,
     excludable: exclusionsFor([], filter.state)
       .map((exclusion) => ({
@@ -145,7 +159,7 @@ function byUrgency(left: Match, right: Match): number {
   return rankOf(left) - rankOf(right) || right.atMs - left.atMs || (left.summary.key < right.summary.key ? -1 : 1)
 }
 
-function rankOf({ summary: { state, owedUndos }, problem }: Match): number {
+function rankOf({ summary: { state, owedUndos }, problem, isReplaced }: Match): number {
   if (problem !== undefined || state === 'stopped' || owedUndos !== undefined) return 0
-  return groups.indexOf(state === 'done' || state === 'cancelled' ? 'ended' : state)
+  return groups.indexOf(state === 'done' || state === 'cancelled' || isReplaced === true ? 'ended' : state)
 }

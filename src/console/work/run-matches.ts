@@ -6,7 +6,7 @@ import { idText } from './resources.ts'
 import type { RunAction } from './run-actions.ts'
 
 export const filterSchema = objectOf({
-  state: optional(oneOf('stuck', ...runStates)),
+  state: optional(oneOf('stuck', 'replaced', ...runStates)),
   prefix: optional(idText),
   functionName: optional(idText),
   tag: optional(idText),
@@ -32,16 +32,33 @@ export interface Match extends ListedRun {
   readonly isHeldUp?: boolean
   /** Why a bulk retry would leave it out, as far as the listed runs tell. The retry itself checks the stored rows too. */
   readonly exclusions?: readonly Exclusion[]
+  /** The run has failed, and a fork of it, or of a run that awaits it, has taken over. */
+  readonly isReplaced?: boolean
 }
 
 export type Action = RunAction['action']
 
-export function exclusionOf(run: Match, unless: readonly Exclusion[]): Exclusion | undefined {
-  return unless.find((each) => run.exclusions?.includes(each))
+/** A run that has succeeded, or goes on, may be forked any number of times. */
+export function exclusionOf(run: Match, action: Action, unless: readonly Exclusion[]): Exclusion | undefined {
+  const mayFork = action === 'fork' && !awaitsRetry(run.summary.state)
+  return unless.find((each) => run.exclusions?.includes(each) && !(each === 'forked' && mayFork))
 }
 
-export function isInState({ summary, problem }: Match, { state }: RunFilter): boolean {
-  return state === 'stuck' ? problem !== undefined : summary.state === (state ?? summary.state)
+export function awaitsRetry(state: RunSummary['state']): boolean {
+  return state === 'failed' || state === 'cancelled' || state === 'stopped'
+}
+
+export function shownStateOf({ summary, isReplaced }: Match): RunSummary['state'] | 'replaced' {
+  return isReplaced === true ? 'replaced' : summary.state
+}
+
+export function storedStateOf({ state }: RunFilter): RunSummary['state'] | undefined {
+  if (state === 'stuck') return undefined
+  return state === 'replaced' ? 'failed' : state
+}
+
+export function isInState(run: Match, { state }: RunFilter): boolean {
+  return state === 'stuck' ? run.problem !== undefined : state === undefined || state === shownStateOf(run)
 }
 
 export function isEnd(state: RunSummary['state']): boolean {

@@ -1,9 +1,9 @@
 /** The operations on runs in the view Work: their list, and changes of one run or of many. */
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
-import { listOf, objectOf, oneOf, optional, wholeNumber } from '../../kernel/schemas.ts'
+import { listOf, objectOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { withoutAwaitedHeirs } from '../../services/durable/runs/client.ts'
 import { onlyTagOf } from '../../services/durable/runs/read/inspect.ts'
-import { type Exclusion, exclusions } from '../../services/durable/run-types.ts'
+import type { Exclusion } from '../../services/durable/run-types.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { changeWithProgress } from './change-progress.ts'
 import { changeMany, countUnchanged, type Outcome } from './many-changes.ts'
@@ -18,13 +18,19 @@ import {
 } from './run-actions.ts'
 import type { RunFinder } from './run-finder.ts'
 import { runLister } from './run-list.ts'
-import { allows, exclusionOf, filterSchema, isEnd, isInState, type Match, type RunFilter } from './run-matches.ts'
+import {
+  allows,
+  awaitsRetry,
+  exclusionOf,
+  filterSchema,
+  isEnd,
+  isInState,
+  type Match,
+  type RunFilter,
+} from './run-matches.ts'
 
 const keysMax = 200
 const unlessRemoved = recoverWith({ reason: 'removed' } as const, 'run-unknown')
-
-/** The runs that the user has asked a bulk retry or fork not to leave out. */
-const includeSchema = optional(listOf(oneOf(...exclusions), exclusions.length))
 
 /** The list that the user has confirmed, so that runs which have started or ended since are left alone. */
 interface Confirmed {
@@ -39,19 +45,22 @@ interface Confirmed {
 export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
   return {
     workRuns: query(
-      objectOf({ filter: filterSchema, include: includeSchema, page: optional(wholeNumber()) }),
+      objectOf({ filter: filterSchema, include: actionFields.include, page: optional(wholeNumber()) }),
       runLister(system, finder),
     ),
 
-    workChangeRun: change(objectOf({ key: idText, ...actionFields }), ({ key, ...action }) =>
-      actorOf(system, action)(key),
+    workChangeRun: change(
+      objectOf({ key: idText, wasFailed: optional(truth()), ...actionFields }),
+      ({ key, wasFailed = false, ...action }) => actorOf(system, action, undefined, () => wasFailed)(key),
     ),
 
     workChangeListedRuns: change(
-      objectOf({ keys: listOf(idText, keysMax), include: includeSchema, ...actionFields }),
-      ({ keys, include, ...action }, signal) => {
+      objectOf({ keys: listOf(idText, keysMax), failedKeys: optional(listOf(idText, keysMax)), ...actionFields }),
+      ({ keys, failedKeys = [], ...action }, signal) => {
         if (takesDescendants(action)) return cancelWithDescendants(system, keys, action, signal)
-        const act = actorOf(system, action, exclusionsOf(action.action, include))
+        const act = actorOf(system, action, exclusionsOf(action.action, action.include), (key) =>
+          failedKeys.includes(key),
+        )
         return changeMany([...new Set(keys)], (key) => act(key).catch(unlessRemoved), signal)
       },
     ),
@@ -62,14 +71,14 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
         count: optional(wholeNumber()),
         revision: wholeNumber(),
         listedAtMs: optional(wholeNumber()),
-        include: includeSchema,
         ...actionFields,
       }),
-      async ({ filter, count, revision, listedAtMs = 0, include, ...given }, signal, onContinued) => {
+      async ({ filter, count, revision, listedAtMs = 0, ...given }, signal, onContinued) => {
         if (!Object.values(filter).some(Boolean))
           throw new CardumenError('input-refused', 'Say which runs to change: give a filter, such as a state.')
-        const unless = exclusionsOf(given.action, include, filter.state)
-        const act = actorOf(system, given, unless)
+        const unless = exclusionsOf(given.action, given.include, filter.state)
+        const failedKeys = new Set<string>()
+        const act = actorOf(system, given, unless, (key) => failedKeys.has(key))
         const confirmed = { filter, count, revision, listedAtMs, unless }
         const tag = onlyTagOf(filter)
         const actOnAll = (keys: readonly string[], outcome: Outcome): Promise<Outcome> =>
@@ -79,7 +88,9 @@ export function runOperations({ system }: ConsoleContext, finder: RunFinder) {
           {
             action: given.action,
             async find(outcome) {
-              const keys = keysToChange(await finder.findAll(filter), confirmed, given, outcome)
+              const found = await finder.findAll(filter)
+              for (const { summary } of found) if (awaitsRetry(summary.state)) failedKeys.add(summary.key)
+              const keys = keysToChange(found, confirmed, given, outcome)
               const isPassedOn = given.action === 'cancel' || given.action === 'retry'
               return isPassedOn ? await withoutAwaitedHeirs(system.internals.member.engine, keys, filter.tag) : keys
             },
@@ -106,7 +117,7 @@ function keysToChange(runs: readonly Match[], confirmed: Confirmed, given: RunAc
   for (const run of runs) {
     if (!isInState(run, filter)) continue
     if (!(takesDescendants(given) ? hadStarted(run) : wasListed(run) && allows(run, given.action, filter))) continue
-    const exclusion = exclusionOf(run, unless)
+    const exclusion = exclusionOf(run, given.action, unless)
     if (exclusion === undefined) keys.push(run.summary.key)
     else countUnchanged(outcome, 'leftOut', exclusion)
   }

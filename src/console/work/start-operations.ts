@@ -1,9 +1,16 @@
 /** Starts a run from the view Work, or an earlier one again. The arguments are in `json`, which the audit leaves out. */
 import { argumentsText } from '../../admin/edited-arguments.ts'
-import { argumentsOf, declaredFunctions, startableNames, startAgain, startRun } from '../../admin/run-starts.ts'
+import {
+  argumentsOf,
+  declaredFunctions,
+  onceUnless,
+  startableNames,
+  startAgain,
+  startRun,
+} from '../../admin/run-starts.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { quoted } from '../../base/excerpt.ts'
-import { objectOf, optional } from '../../kernel/schemas.ts'
+import { objectOf, optional, truth } from '../../kernel/schemas.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { idText, type ResourceFinder } from './resources.ts'
 import { actionFields, valueOf } from './run-actions.ts'
@@ -41,11 +48,21 @@ export function startOperations({ system }: ConsoleContext, resources: ResourceF
       },
     ),
 
-    workRerun: change(objectOf({ key: idText, newKey: optional(idText), json }), async (given) => {
-      const edited = given.json === undefined ? undefined : argumentsIn(given.json)
-      const { key, isNew } = await startAgain(system, given.key, edited, given.newKey)
-      return { key, isNew }
-    }),
+    workRerun: change(
+      objectOf({
+        key: idText,
+        newKey: optional(idText),
+        json,
+        include: actionFields.include,
+        wasFailed: optional(truth()),
+      }),
+      async (given) => {
+        const edited = given.json === undefined ? undefined : argumentsIn(given.json)
+        const once = onceUnless(given.include, given.wasFailed)
+        const answer = await startAgain(system, given.key, edited, given.newKey, once)
+        return 'reason' in answer ? answer : { key: answer.key, isNew: answer.isNew }
+      },
+    ),
   }
 }
 

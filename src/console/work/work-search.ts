@@ -86,7 +86,7 @@ export async function search(
   ].filter((each) => namesOf(each).some((name) => name.startsWith(text)))
   const found = [...begun, ...files.rows.map((id) => ({ kind: 'file', id }) as const)]
   const whole = found.filter((each) => namesOf(each).includes(text))
-  const groups = failureGroupsOf(summaries.filter((run) => failedWith(run, text)))
+  const groups = failureGroupsOf(summaries.filter((run) => run.replacedBy === undefined && failedWith(run, text)))
   const errors = groups
     .slice(0, errorsMax)
     .map(({ pattern, count }) => ({ kind: 'error', id: pattern, count }) as const)

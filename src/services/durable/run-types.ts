@@ -528,6 +528,8 @@ export interface RunSummary {
   readonly tags?: readonly string[]
   /** The key of the run of which it is a fork. */
   readonly forkedFrom?: string
+  /** For a failed run, the key of the latest fork since its failure. Tools no longer count the run as failed. */
+  readonly replacedBy?: string
   /** Set in a listing if this is only the generated key of a run, which has since taken this declared key. */
   readonly continuesAs?: string
   /** The release that it is pinned to, or the hash of the version if the program has stated none. */

@@ -1,5 +1,6 @@
 /** Says which runs a bulk retry or fork leaves out, and lets the user ask for them. */
 import type { JSX } from 'preact'
+import { useLayoutEffect } from 'preact/hooks'
 import type { ResultOf } from '../api.ts'
 import { counted, number, words } from '../page-language.ts'
 import type { Action } from './run-action-buttons.tsx'
@@ -9,20 +10,24 @@ export type Exclusion = Runs['unless'][number]
 
 const t = words(
   {
-    title: 'A retry leaves these out, and starting again the cancelled ones, unless you tick them:',
+    title: 'These are neither retried nor started again, unless you tick them:',
     cancelled: (count: number) => counted(count, 'cancelled run'),
     forked: (count: number) => `${counted(count, 'run')} already started again`,
     leftOut: 'Left out',
     why: { cancelled: 'cancelled', forked: 'already started again' },
     or: ' or ',
+    takenUp: 'Its work was already started again. Doing it once more repeats its effects, such as a charge.',
+    anyway: 'Do the work once more',
   },
   {
-    title: 'Se omiten al reintentar, y las canceladas también al repetir, salvo que las marque:',
+    title: 'No se reintentan ni se repiten, salvo que las marque:',
     cancelled: (count: number) => counted(count, 'ejecución cancelada', 'ejecuciones canceladas'),
     forked: (count: number) => counted(count, 'ejecución ya repetida', 'ejecuciones ya repetidas'),
     leftOut: 'Omitidas',
     why: { cancelled: 'canceladas', forked: 'ya repetidas' },
     or: ' o ',
+    takenUp: 'Su trabajo ya se repitió. Hacerlo otra vez duplica sus efectos, como un cobro.',
+    anyway: 'Hacer el trabajo otra vez',
   },
 )
 
@@ -63,9 +68,29 @@ export function IncludeChoice(props: {
   )
 }
 
+/** The part of a confirmation about one run whose work a fork has taken up. Without the tick, the server refuses. */
+export function OnceMore({ draft }: { readonly draft: { include?: readonly Exclusion[] | undefined } }): JSX.Element {
+  useLayoutEffect(() => {
+    draft.include = undefined
+  }, [draft])
+  return (
+    <>
+      <p class="notice warning">{t.takenUp}</p>
+      <p>
+        <label>
+          <input
+            type="checkbox"
+            onChange={({ currentTarget }) => (draft.include = currentTarget.checked ? ['forked'] : undefined)}
+          />{' '}
+          {t.anyway}
+        </label>
+      </p>
+    </>
+  )
+}
+
 export function excludedFrom(action: Action, runs: Runs): readonly Exclusion[] {
-  if (action === 'fork') return runs.unlessForFork
-  return action === 'retry' ? runs.unless : []
+  return action === 'retry' || action === 'fork' ? runs.unless : []
 }
 
 /** The line in the confirmation of a retry or a fork. */

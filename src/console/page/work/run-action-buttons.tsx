@@ -5,6 +5,7 @@ import type { AwaitedMessage } from '../../../services/durable/run-types.ts'
 import type { RunAction } from '../../work/run-actions.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { counted, words } from '../page-language.ts'
+import { OnceMore } from './left-out.tsx'
 import { MessageFields } from './message-fields.tsx'
 
 export type Action = RunAction['action']
@@ -41,7 +42,7 @@ const t = words(
       runNow:
         'The delay, or the pause before the next attempt, ends now. The limits of a queue still apply. A run that only sleeps stays as it is.',
       send: 'The message is stored until the run receives it. It cannot be taken back.',
-      fork: 'A new run begins with the results of the earlier steps. This step and all later ones run again, with their effects. The original stays as it is.',
+      fork: 'A new run begins with the results of the earlier steps. This step and all later ones run again, with their effects. It takes the place of an original that has failed.',
       retryUndos: 'Only what is owed runs again, with the same keys and new attempts. The run keeps its outcome.',
       waiveUndos:
         'A waived undo never runs, and is no longer reported. Waive it only if you have undone the step yourself, or its effect may stay. This cannot be taken back.',
@@ -91,7 +92,7 @@ const t = words(
       runNow:
         'El retraso, o la pausa antes del siguiente intento, termina ahora. Los límites de la cola se mantienen. Una ejecución que solo duerme queda como está.',
       send: 'El mensaje se guarda hasta que la ejecución lo reciba. No se puede retirar.',
-      fork: 'Una ejecución nueva empieza con los resultados de los pasos anteriores. Este paso y los siguientes se ejecutan de nuevo, con sus efectos. La original queda como está.',
+      fork: 'Una ejecución nueva empieza con los resultados de los pasos anteriores. Este paso y los siguientes se ejecutan de nuevo, con sus efectos. Si la original falló, la nueva la sustituye.',
       retryUndos:
         'Solo se ejecuta lo pendiente de compensar, con las mismas claves y nuevos intentos. La ejecución conserva su resultado.',
       waiveUndos:
@@ -131,6 +132,8 @@ export function ActionButton(props: {
   readonly isCut?: boolean
   /** False if none of the undos is that of a child. */
   readonly mayUndoChild?: boolean
+  /** A fork has taken up the work of this one run. */
+  readonly isTakenUp?: boolean
   /** Tells the button from others with the same text. */
   readonly subject?: string
   /** Says which runs are meant. */
@@ -152,6 +155,7 @@ export function ActionButton(props: {
       {(action === 'fork' || (action === 'retry' && count !== undefined)) && (
         <Checkbox draft={draft} name="force" label={t.force[action]} />
       )}
+      {props.isTakenUp === true && <OnceMore draft={draft} />}
       {action === 'cancel' && !descendants && <Checkbox draft={draft} name="descendants" label={t.descendants} />}
       {action === 'delete' && <Checkbox draft={draft} name="waiveUndos" label={t.waive} />}
       {action === 'retryUndos' && props.mayUndoChild !== false && <p class="notice warning">{t.childUndo}</p>}

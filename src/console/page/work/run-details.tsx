@@ -16,7 +16,7 @@ import { RunOutput } from './run-log-and-events.tsx'
 import { RerunButton } from './run-start-buttons.tsx'
 import { attemptText, awaitedText, RunState, runWords } from './run-words.tsx'
 import { Timeline } from './timeline-chart.tsx'
-import { Details, memberOr, pageNumber, reasonText, runAt, tabAt } from './work-parts.tsx'
+import { Details, memberOr, pageNumber, reasonText, runAt, tabAt, unchangedText } from './work-parts.tsx'
 
 type Run = NonNullable<ResultOf<'workRun'>>
 
@@ -29,6 +29,7 @@ const t = {
       on: 'on',
       parent: 'Started by',
       forkedFrom: 'Fork of',
+      forks: 'Started again as',
       movedFrom: 'Former key',
       heldUpBy: 'Held up by',
       continued: 'Continued as',
@@ -50,7 +51,6 @@ const t = {
       skipSays: 'The code may leave out steps that were recorded. Their effects are not undone.',
       force: 'End at once',
       forceSays: 'The run is cancelled without its code, so it cannot clean up.',
-      unchanged: 'Nothing was changed.',
       forceRetry: 'Force the retry',
       forceRetrySays: 'The run continues as if its earlier steps still held, even if a cleanup has undone them.',
     },
@@ -60,6 +60,7 @@ const t = {
       on: 'en',
       parent: 'Iniciada por',
       forkedFrom: 'Bifurcación de',
+      forks: 'Repetida como',
       movedFrom: 'Clave anterior',
       heldUpBy: 'Retenida por',
       continued: 'Continuada como',
@@ -81,7 +82,6 @@ const t = {
       skipSays: 'El código podrá omitir pasos ya registrados. Sus efectos no se deshacen.',
       force: 'Terminar ya',
       forceSays: 'La ejecución se cancela sin pasar por su código, así que no puede hacer limpieza.',
-      unchanged: 'No se ha cambiado nada.',
       forceRetry: 'Forzar el reintento',
       forceRetrySays:
         'La ejecución continúa como si sus pasos anteriores siguieran vigentes, aunque una limpieza los haya deshecho.',
@@ -116,8 +116,13 @@ export function RunDetails(): JSX.Element {
             </span>
             <Changes key={`${run.state} ${run.key}`} run={run} />
           </div>
+          {run.forks.length > 0 && (
+            <p class="notice">
+              {t.forks} {run.forks.map((fork, at) => [at > 0 && ', ', <Link to={runAt(fork)}>{fork}</Link>])}
+            </p>
+          )}
           {run.failure !== undefined && (
-            <p class="notice bad" lang="en">
+            <p class={run.replacedBy === undefined ? 'notice bad' : 'notice'} lang="en">
               <Text>{run.failure}</Text>
             </p>
           )}
@@ -229,7 +234,7 @@ function RunValues({ run }: { readonly run: Run }): JSX.Element {
 
 function Changes({ run }: { readonly run: Run }): JSX.Element {
   const { key, state, problem, endedAtMs, isCancelling, awaitedMessages } = run
-  const [unchanged, setUnchanged] = useState<Unchanged>()
+  const [unchanged, setUnchanged] = useState<Unchanged & Pick<RunAction, 'include'>>()
   const change = async (action: RunAction): Promise<string | undefined> => {
     const answer = await ask('workChangeRun', { key, ...action })
     const refusal = typeof answer === 'object' ? answer : undefined
@@ -241,9 +246,9 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
         message: refusal.detail ?? '',
         executed: 'no',
       })
-    setUnchanged(refusal)
+    setUnchanged(refusal && { ...refusal, include: action.include })
     if (action.action === 'delete' && refusal === undefined) adjust({ id: '' })
-    return refusal && `${t.unchanged} ${reasonText(refusal.reason)}.`
+    return refusal && unchangedText(refusal.reason)
   }
   const button = (of: RunAction): JSX.Element => (
     <ActionButton of={of} subject={key} awaited={awaitedMessages} run={change} />
@@ -253,13 +258,15 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
       {text}
     </ChangeButton>
   )
+  const isTakenUp = run.forks.length > 0 || unchanged?.reason === 'forked'
   const isStuck = problem !== undefined && state !== 'done'
   const isOpen = endedAtMs === undefined
   return (
     <>
       {(isStuck || state === 'failed' || state === 'cancelled') &&
-        (run.movedFrom === undefined || run.keepsMessages) &&
-        button({ action: 'retry' })}
+        (run.movedFrom === undefined || run.keepsMessages) && (
+          <ActionButton of={{ action: 'retry' }} subject={key} isTakenUp={isTakenUp} run={change} />
+        )}
       {state === 'stopped' && lastResort(t.skip, `${t.skipSays} ${retrySays}`, { action: 'retry', skipUnasked: true })}
       {run.canRunNow && button({ action: 'runNow' })}
       {isOpen && run.program === undefined && button({ action: 'send' })}
@@ -268,10 +275,15 @@ function Changes({ run }: { readonly run: Run }): JSX.Element {
       {!isOpen &&
         run.steps.rows.some(({ type }) => type === 'start') &&
         button({ action: 'cancel', descendants: true })}
-      <RerunButton of={key} isOpen={isOpen} />
+      <RerunButton of={key} isOpen={isOpen} wasFailed={run.awaitsRetry} isTakenUp={isTakenUp && run.awaitsRetry} />
       {!isOpen && button({ action: 'delete' })}
       {unchanged?.canForce === true &&
-        lastResort(t.forceRetry, `${t.forceRetrySays} ${retrySays}`, { action: 'retry', force: true })}
+        unchanged.reason !== 'forked' &&
+        lastResort(t.forceRetry, `${t.forceRetrySays} ${retrySays}`, {
+          action: 'retry',
+          force: true,
+          include: unchanged.include,
+        })}
       {unchanged !== undefined && <span>{reasonText(unchanged.reason)}.</span>}
     </>
   )

@@ -6,10 +6,21 @@ import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { terms, words } from '../page-language.ts'
 import { Answered } from '../page-elements.tsx'
-import { runAt } from './work-parts.tsx'
+import { type Exclusion, OnceMore } from './left-out.tsx'
+import { runAt, unchangedText } from './work-parts.tsx'
 
 /** What the user has typed. A dialog keeps the draft of the render that opened it. */
 type Draft = Partial<Record<'work' | 'functionName' | 'key' | 'queue' | 'json' | 'carried', string>>
+
+/** What the page knows of the run that is started again. */
+interface Original {
+  readonly of: string
+  readonly isOpen: boolean
+  readonly wasFailed: boolean
+  readonly isTakenUp: boolean
+}
+
+type RerunDraft = Draft & { include?: readonly Exclusion[] | undefined }
 
 const t = words(
   {
@@ -17,7 +28,7 @@ const t = words(
     startSays: 'A worker executes it, with the defaults of its work.',
     again: 'Edit and start again',
     againSays:
-      'A new run begins with the same queue and settings. Every step runs again, with its effects. The original stays as it is.',
+      'A new run begins with the same queue and settings. Every step runs again, with its effects. It takes the place of an original that has failed.',
     kept: 'What you leave unchanged keeps its stored value, also if it is hidden.',
     isOpen: 'The original has not ended. Cancel it if only one of the two should do the work.',
     work: 'Work or module',
@@ -33,7 +44,7 @@ const t = words(
     startSays: 'La ejecuta un trabajador, con los valores predeterminados de su trabajo.',
     again: 'Editar y repetir',
     againSays:
-      'Empieza una ejecución nueva con la misma cola y los mismos ajustes. Todos los pasos se ejecutan de nuevo, con sus efectos. La original queda como está.',
+      'Empieza una ejecución nueva con la misma cola y los mismos ajustes. Todos los pasos se ejecutan de nuevo, con sus efectos. Si la original falló, la nueva la sustituye.',
     kept: 'Lo que no cambie conserva su valor guardado, aunque esté oculto.',
     isOpen: 'La original no ha terminado. Cancélela si solo una de las dos debe hacer el trabajo.',
     work: 'Trabajo o módulo',
@@ -62,10 +73,19 @@ export function StartButton({ functionNames }: { readonly functionNames: readonl
   )
 }
 
-export function RerunButton(props: { readonly of: string; readonly isOpen: boolean }): JSX.Element {
-  const draft: Draft = {}
-  const run = async (): Promise<string> =>
-    open(await ask('workRerun', { key: props.of, newKey: draft.key || undefined, json: draft.json }))
+export function RerunButton(props: Original): JSX.Element {
+  const draft: RerunDraft = {}
+  const run = async (): Promise<string> => {
+    const { key: newKey, json, include } = draft
+    const answer = await ask('workRerun', {
+      key: props.of,
+      newKey: newKey || undefined,
+      json,
+      include,
+      wasFailed: props.wasFailed,
+    })
+    return 'reason' in answer ? unchangedText(answer.reason) : open(answer)
+  }
   return (
     <ChangeButton title={`${t.again}: ${props.of}`} says={<RerunFields {...props} draft={draft} />} run={run}>
       {t.again}
@@ -102,12 +122,13 @@ function StartFields(props: { readonly draft: Draft; readonly functionNames: rea
   )
 }
 
-function RerunFields(props: { readonly draft: Draft; readonly of: string; readonly isOpen: boolean }): JSX.Element {
+function RerunFields(props: Original & { readonly draft: RerunDraft }): JSX.Element {
   const { draft } = props
   return (
     <div class="work-fields">
       <p>{t.againSays}</p>
       {props.isOpen && <p class="notice warning">{t.isOpen}</p>}
+      {props.isTakenUp && <OnceMore draft={draft} />}
       <Answered answer={useQuery('workArguments', { key: props.of }, Infinity)}>
         {(text) => <ArgumentsField draft={draft} text={text} rows={10} />}
       </Answered>

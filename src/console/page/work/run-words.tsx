@@ -15,6 +15,7 @@ export const runWords = words(
       stopped: 'stopped',
       done: 'done',
       cancelled: 'cancelled',
+      replaced: 'replaced',
     },
     until: 'until',
     queue: 'Queue',
@@ -40,6 +41,7 @@ export const runWords = words(
       stopped: 'detenida',
       done: 'terminada',
       cancelled: 'cancelada',
+      replaced: 'sustituida',
     },
     until: 'hasta',
     queue: 'Cola',
@@ -68,6 +70,7 @@ export const tones: Readonly<Record<ShownState, Tone>> = {
   stopped: 'warning',
   done: 'good',
   cancelled: 'quiet',
+  replaced: 'quiet',
 }
 
 /** An unlimited number of attempts arrives as null. */
@@ -92,9 +95,16 @@ export function awaitedText(run: Pick<RunSummary, 'awaiting' | 'retrying' | 'wak
 }
 
 export function RunState(props: {
-  readonly of: { readonly state: ShownState; readonly problem: string | undefined; readonly endedAtMs?: number }
+  readonly of: {
+    readonly state: ShownState
+    readonly problem: string | undefined
+    readonly endedAtMs?: number
+    readonly replacedBy?: string
+    readonly isReplaced?: boolean
+  }
 }): JSX.Element {
-  const { state, problem, endedAtMs } = props.of
+  const { problem, endedAtMs, replacedBy, isReplaced = replacedBy !== undefined } = props.of
+  const state = isReplaced ? 'replaced' : props.of.state
   const shown = problem === undefined || state === 'stopped' || endedAtMs !== undefined ? state : 'stuck'
   return <Badge tone={tones[shown]}>{runWords.states[shown]}</Badge>
 }

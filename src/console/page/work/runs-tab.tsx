@@ -53,6 +53,7 @@ const t = {
       changes: { running: 'under way', finished: 'finished', interrupted: 'interrupted' },
       showAll: 'show all',
       note: 'Note',
+      replacedBy: 'Replaced by',
       reading: (count: string) => `Still reading the runs (${count} so far); some are missing here.`,
       cut: 'Only the newest runs of each state are listed. Narrow the filter to reach older ones.',
       refused:
@@ -89,6 +90,7 @@ const t = {
       changes: { running: 'en curso', finished: 'terminado', interrupted: 'interrumpido' },
       showAll: 'ver todas',
       note: 'Nota',
+      replacedBy: 'Sustituida por',
       reading: (count: string) => `Aún se están leyendo las ejecuciones (van ${count}); faltan algunas.`,
       cut: 'De cada estado solo se listan las ejecuciones más recientes. Acote el filtro para llegar a las anteriores.',
       refused:
@@ -285,7 +287,7 @@ function StateCounts(props: {
     <nav class="work-counts" aria-label={t.byState}>
       {link(undefined, atLeast(total, uncounted.length > 0))}
       {states
-        .filter((state) => state !== 'stopped' || state === current)
+        .filter((state) => state === current || (state === 'replaced' ? countOf(state) > 0 : state !== 'stopped'))
         .map((state) => link(state, atLeast(countOf(state), isCut(state))))}
     </nav>
   )
@@ -320,7 +322,11 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
   const button = (action: Action): JSX.Element | false => {
     const allowing = all.filter((run) => run.actions.includes(action))
     const unless = excludedFrom(action, runs)
-    const keys = allowing.filter((run) => !unless.some((each) => run.exclusions.includes(each))).map(({ key }) => key)
+    const isLeftOut = (run: Run, each: Exclusion): boolean =>
+      run.exclusions.includes(each) && (each !== 'forked' || action !== 'fork' || run.awaitsRetry)
+    const chosen = allowing.filter((run) => !unless.some((each) => isLeftOut(run, each)))
+    const keys = chosen.map(({ key }) => key)
+    const failedKeys = action === 'fork' ? chosen.flatMap((run) => (run.awaitsRetry ? run.key : [])) : undefined
     return (
       keys.length > 0 && (
         <ActionButton
@@ -329,7 +335,7 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
           count={keys.length}
           awaited={awaitedBy(allowing)}
           run={async (given) => {
-            const outcome = await ask('workChangeListedRuns', { keys, include: includedIn(runs), ...given })
+            const outcome = await ask('workChangeListedRuns', { keys, failedKeys, include: includedIn(runs), ...given })
             ticks.set(all, false)
             return outcomeText(outcome)
           }}
@@ -453,7 +459,11 @@ function columnsAt(nowMs: number, ticks: Ticks): readonly Column<Run>[] {
       title: t.note,
       cell: (run) => (
         <span class="work-note">
-          <Text>{noteOf(run)}</Text>
+          {run.replacedBy === undefined || run.owedUndos !== undefined ? (
+            <Text>{noteOf(run)}</Text>
+          ) : (
+            [`${t.replacedBy} `, <Link to={runAt(run.replacedBy)}>{run.replacedBy}</Link>]
+          )}
         </span>
       ),
     },

@@ -8,7 +8,7 @@ import { JsonValue } from './coloured-json.tsx'
 import { ActionButton } from './run-action-buttons.tsx'
 import { RunLog } from './run-log-and-events.tsx'
 import { type Stretch, type TimeScale, timeScaleOf } from './time-scale.ts'
-import { Pager, runAt } from './work-parts.tsx'
+import { Pager, runAt, unchangedText } from './work-parts.tsx'
 import './timeline.css'
 
 type Run = NonNullable<ResultOf<'workRun'>>
@@ -287,8 +287,10 @@ function StepDetails({ step, frame: { run, endMs } }: { readonly step: Step; rea
         <ActionButton
           of={{ action: 'fork', name, occurrence }}
           subject={tag}
+          isTakenUp={run.awaitsRetry && run.forks.length > 0}
           run={async (action) => {
-            const key = (await ask('workChangeRun', { key: run.key, ...action })) as string
+            const key = await ask('workChangeRun', { key: run.key, wasFailed: run.awaitsRetry, ...action })
+            if (typeof key !== 'string') return key === true ? undefined : unchangedText(key.reason)
             go(runAt(key))
             return `${t.forked} ${key}`
           }}

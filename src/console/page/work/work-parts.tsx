@@ -36,11 +36,13 @@ const t = words(
       pause: 'No runs are started until you resume. Runs that have started continue.',
       resume: 'The next instant gets a run; those that passed during the pause get none.',
     },
+    unchanged: 'Nothing was changed.',
     continues: 'The change continues, also if you close this page.',
     outcome: { changed: 'Changed', unchanged: 'left as they were', leftOut: 'left out', failed: 'failed' },
     reasons: {
       cancelled: 'The run was cancelled, or its parent or child was',
       forked: 'The run was already started again, or its parent or child was',
+      retried: 'The run was retried meanwhile',
       ended: 'The run has already ended',
       removed: 'The run no longer exists',
       malformed: 'The run has dropped this value, and goes on waiting',
@@ -87,11 +89,13 @@ const t = words(
       pause: 'No se inicia ninguna ejecución hasta que usted reanude. Las ya iniciadas continúan.',
       resume: 'El próximo instante tendrá su ejecución; los que pasaron durante la pausa, no.',
     },
+    unchanged: 'No se ha cambiado nada.',
     continues: 'El cambio continúa, aunque cierre esta página.',
     outcome: { changed: 'Modificadas', unchanged: 'sin cambios', leftOut: 'omitidas', failed: 'con error' },
     reasons: {
       cancelled: 'Se canceló la ejecución, la que la inició o una hija',
       forked: 'Ya se repitió la ejecución, la que la inició o una hija',
+      retried: 'La ejecución se reintentó mientras tanto',
       ended: 'La ejecución ya ha terminado',
       removed: 'La ejecución ya no existe',
       malformed: 'La ejecución ha descartado este valor, y sigue esperando',
@@ -175,6 +179,10 @@ export function atLeast(count: number, isCut: boolean): string {
 
 export function reasonText(reason: Reason): string {
   return t.reasons[reason]
+}
+
+export function unchangedText(reason: Reason): string {
+  return `${t.unchanged} ${t.reasons[reason]}.`
 }
 
 export function outcomeText({ firstError = '', continues, reasons = {}, ...counts }: Outcome): string {

@@ -66,12 +66,15 @@ import {
 import { findRun } from '../read/stored-keys.ts'
 import { passingOf } from '../undos/shared-steps.ts'
 import { cancelAwaitedChildren } from './awaited-children.ts'
+import { checkExclusions, type ExclusionCheck } from './unchanged.ts'
+import type { Exclusion } from '../../run-types.ts'
 
 type Parts = MessageParts & Pick<DeadlineParts, 'reports'>
 
 const trialMsMax = 10_000
 const replayMsMax = 3_000
 const pollMs = 50
+const unchecked = { unless: [], stillUnforked: noChange }
 
 /** @param runId - spares a later run with this key. */
 export async function cancelRun(
@@ -262,21 +265,25 @@ export async function whileUnderWay(
   }
 }
 
-/** If the run has changed since it was read, it was continued or removed meanwhile. */
+/**
+ * If the run has changed since it was read, it was continued or removed meanwhile.
+ * @returns `forked`, if a fork has started since the check of `unless`.
+ */
 export async function retryRun(
   member: Participant,
   endings: Endings,
   run: StoredRun,
   mode: RetryMode,
   guard: WriteGuard,
-): Promise<void> {
+  { unless, stillUnforked }: ExclusionCheck & { readonly unless: readonly Exclusion[] } = unchecked,
+): Promise<Exclusion | undefined> {
   const { engine, clock } = member
   const { state, isBeingRemoved } = run.row
   if (isBeingRemoved === true) throw unknownRun()
-  if (state.kind === 'running' || state.kind === 'ready') return
+  if (state.kind === 'running' || state.kind === 'ready') return undefined
   const isPostponed = run.row.failures?.postponedUntilMs !== undefined
   // Do not wake a delayed run: a replay resumes a sleep, but the rest of a delay would be lost.
-  if (state.kind === 'waiting' && state.trouble === undefined && (isJob(run.row) || isPostponed)) return
+  if (state.kind === 'waiting' && state.trouble === undefined && (isJob(run.row) || isPostponed)) return undefined
   // Children that were cancelled with the run are retried first, or the run would fail with their error at once.
   if (hasEnded(state))
     for await (const child of awaitedChildren(engine, run, 'needed')) {
@@ -290,15 +297,18 @@ export async function retryRun(
     state.kind === 'waiting' && state.isMisfit !== true
       ? updateOf(run, { state: enter.ready('retry', nowMs), ...renewed })
       : together(retryOf(run, nowMs, mode), await withdrawalFromParent(engine, run))
-  if ((await guard.transact(change)).succeeded) return
+  if ((await guard.transact(together(change, stillUnforked))).succeeded) return undefined
   const later = mode.skipsUnasked ? await afterTrial(member, run.key) : await findRun(engine, run.key)
   if (later.row.isBeingRemoved === true) throw unknownRun()
+  const check = await checkExclusions(engine, later, unless.includes('forked') ? ['forked'] : [])
+  if (check.exclusion !== undefined) return check.exclusion
   // The late start of a failure handler, a fork and the sweep rewrite the row, but leave the run as it was.
   const isUnchanged = isSameFailure(run.row, later.row)
   const handler = isUnchanged ? await unfinishedHandlerOf(engine, later) : undefined
   if (handler !== undefined) await endings.wait(handler.key, guard.signal)
   if (isUnchanged || (mode.skipsUnasked && 'isMisfit' in later.row.state))
-    await retryRun(member, endings, later, mode, guard)
+    return await retryRun(member, endings, later, mode, guard, { ...check, unless })
+  return undefined
 }
 
 /** A parent that was ended without its code has not waited for its children, so they may still be cleaning up. */

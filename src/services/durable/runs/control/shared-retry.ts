@@ -7,7 +7,7 @@ import { unfinishedHandlerOf } from '../read/unfinished-handler.ts'
 import { readableJournal } from '../state/run-parts.ts'
 import type { StoredRun } from '../state/rows.ts'
 import { judgeFamily } from './kept-by-retry.ts'
-import { exclusionOf } from './unchanged.ts'
+import { checkExclusions } from './unchanged.ts'
 
 /**
  * Other runs depend on the child, so this is as careful as a bulk retry of it, and the parent's `force` does not count.
@@ -20,7 +20,7 @@ export async function retriesSharedChild(
   child: StoredRun,
 ): Promise<boolean> {
   if (!isRetriedCall(await readableJournal(engine, parent), call)) return false
-  if ((await exclusionOf(engine, child, exclusions)) !== undefined) return false
+  if ((await checkExclusions(engine, child, exclusions)).exclusion !== undefined) return false
   const { refusal, cancellingKeys = [], handled = [] } = await judgeFamily(engine, child, 'thrown')
   for (const run of handled) if ((await unfinishedHandlerOf(engine, run)) !== undefined) return false
   return refusal === undefined && cancellingKeys.length === 0

@@ -6,8 +6,9 @@ import { cureText, obstacleText } from '../../journal/objection-rules.ts'
 import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from '../../run-types.ts'
 import type { RetryRefusal } from './kept-by-retry.ts'
 import { childrenToRetry } from '../create/children.ts'
-import { wasForked } from '../state/fork-notes.ts'
+import { startedForksOf } from '../state/fork-notes.ts'
 import { movedParentOf } from '../state/moved-runs.ts'
+import { noChange, type RunChange, together } from '../state/run-transactions.ts'
 import { isCancelAsked } from '../state/run-parts.ts'
 import { readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 
@@ -32,6 +33,9 @@ const messages: Readonly<Record<Reason, string>> = {
     'The run owes a skipped step, or the undo of a child that a later step may have done. Name the one step to run, or waive it.',
   'late-handler': 'A failure handler could overwrite the success of its run.',
 }
+
+/** A transaction has a limited number of conditions. The run itself comes first, and then its nearest relatives. */
+const watchedRelativesMax = 16
 
 const forcibleReasons: readonly Reason[] = ['cleaned-up', 'child-cleaned-up', 'late-handler']
 
@@ -66,18 +70,31 @@ export function defaultExclusionsOf({ row }: StoredRun): readonly Exclusion[] {
   return exclusions.filter((each) => each !== row.state.kind)
 }
 
-/** The first exclusion in `unless` that applies to the run, or to a relative whose work a retry would continue. */
-export async function exclusionOf(
+export interface ExclusionCheck {
+  readonly exclusion?: Exclusion
+  /** For `forked`: the key of the latest fork. */
+  readonly fork?: string
+  /** Fails if a fork has started since the check, and `unless` has `forked`. Commit it with the change. */
+  readonly stillUnforked: RunChange
+}
+
+/** Finds the first exclusion in `unless` that applies to the run, or to a relative whose work a retry would continue. */
+export async function checkExclusions(
   engine: Engine,
   run: StoredRun,
   unless: readonly Exclusion[],
-): Promise<Exclusion | undefined> {
-  if (unless.length === 0) return undefined
-  for (const each of await withRelatives(engine, run)) {
-    if (unless.includes('cancelled') && (await wasCancelled(engine, each))) return 'cancelled'
-    if (unless.includes('forked') && (await wasForked(engine, each))) return 'forked'
+): Promise<ExclusionCheck> {
+  const conditions: RunChange[] = []
+  for (const each of unless.length === 0 ? [] : await withRelatives(engine, run)) {
+    if (unless.includes('cancelled') && (await wasCancelled(engine, each)))
+      return { exclusion: 'cancelled', stillUnforked: noChange }
+    if (!unless.includes('forked')) continue
+    const { keys, unchanged } = await startedForksOf(engine, each)
+    const fork = keys.at(-1)
+    if (fork !== undefined) return { exclusion: 'forked', fork, stillUnforked: noChange }
+    conditions.push(unchanged)
   }
-  return undefined
+  return { stillUnforked: together(...conditions.slice(0, watchedRelativesMax)) }
 }
 
 /** A run that was asked to cancel can fail or get stuck in its cleanup. */

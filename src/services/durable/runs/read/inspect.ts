@@ -58,6 +58,7 @@ import type { RunDescription, RunFilter, RunSearch, RunSearchPage, RunStatus, Ru
 import { enter } from '../state/transitions.ts'
 import { mayOwe, openUndosOf, owingText } from '../undos/owed-undos.ts'
 
+export { startedForksOf } from '../state/fork-notes.ts'
 export { movedPrefixOf } from '../state/moved-runs.ts'
 export { criteriaOf, unreadOf }
 export { findRun, withStoredKey } from './stored-keys.ts'
@@ -424,6 +425,7 @@ function summaryOf({ key, row }: StoredRun, problem?: string, failure?: string):
     ...(parent !== undefined && { parent: parent.key }),
     ...(row.tags !== undefined && { tags: row.tags }),
     ...(row.forkedFrom !== undefined && { forkedFrom: row.forkedFrom.key }),
+    ...(failures?.replacedBy !== undefined && { replacedBy: failures.replacedBy }),
     ...(row.pin !== undefined && { pinnedTo: row.pin.release ?? row.pin.version }),
     ...(job !== undefined && { priority: priorityOf(job.priority), ...(job.group !== '' && { group: job.group }) }),
     ...(retries !== undefined && { attempt: (failures?.count ?? 0) + 1, attempts: retries.attempts }),

@@ -9,7 +9,7 @@ import { retryingText, type RunState } from '../../run-types.ts'
 import { cutOffProblemOf, isCutOffTooOften } from '../state/crash-counts.ts'
 import { failureTextOf } from '../state/run-failure-text.ts'
 import { modulePrefix } from '../code/interface.ts'
-import { flawOf, hasEnded, readableRunOf, readableRunsOf, runOf, type RunRow } from '../state/rows.ts'
+import { flawOf, hasEnded, readableRunOf, readableRunsOf, runOf, type RunRow, type StoredRun } from '../state/rows.ts'
 import { retryingOf } from './backoffs.ts'
 import { withHeldRuns } from './held-runs.ts'
 import { newestFirst } from './run-pages.ts'
@@ -24,6 +24,8 @@ const sampleRunsMax = 256
 /** Where there are more than a few groups, each gets a small sample. */
 const fewGroups = 8
 const smallSampleRunsMax = 32
+/** The store cannot tell replaced runs from other failed ones, so this many are read at most. */
+const replacedRunsMax = 5_000
 const headRunsMin = 4
 /** A member that is just starting gets this long to take a run. */
 const graceMs = 10_000
@@ -56,7 +58,7 @@ export interface RunCounts {
   readonly cutStates: ReadonlySet<RunState>
 }
 
-/** Leaves out awaited children, since their parent has either handled the failure or failed too. */
+/** Leaves out replaced runs. It also leaves out awaited children, since their parent has either handled the failure or failed too. */
 export async function failedRuns({ runs: store }: Engine): Promise<ProblemRuns[]> {
   const failed = { states: ['failed'] } as const
   const counts = await store.count(failed, ['functionName'], countedRunsMax)
@@ -69,10 +71,23 @@ export async function failedRuns({ runs: store }: Engine): Promise<ProblemRuns[]
 
 async function failedRunsOf(store: RunStore, functionName: string, runsMax: number): Promise<ProblemRuns | undefined> {
   const selector = { states: ['failed'], functionName } as const
-  const entries = await store.find(selector, { ...newestFirst, runsMax })
-  const runs = readableRunsOf(entries).flatMap(({ key, row: { state, parent } }) =>
-    state.kind === 'failed' && parent?.awaits !== true ? { key, ...state } : [],
-  )
+  let entries = await store.find(selector, { ...newestFirst, runsMax })
+  let sample = readableRunsOf(entries)
+  // Runs that were started again in bulk must not hide an older failure.
+  for (
+    let read = runsMax;
+    read < replacedRunsMax && sample.length === runsMax && sample.every(isReplaced);
+    read += runsMax
+  ) {
+    const { key, facts } = entries.at(-1) as RunEntry
+    entries = await store.find(selector, { ...newestFirst, runsMax, after: { key, ms: facts.atMs } })
+    sample = readableRunsOf(entries)
+  }
+  const runs = sample
+    .filter((run) => !isReplaced(run))
+    .flatMap(({ key, row: { state, parent } }) =>
+      state.kind === 'failed' && parent?.awaits !== true ? { key, ...state } : [],
+    )
   const [latest] = runs
   if (latest === undefined) return undefined
   const example = { functionName, key: latest.key, cause: failureTextOf(latest.value) }
@@ -85,6 +100,10 @@ async function failedRunsOf(store: RunStore, functionName: string, runsMax: numb
   ])
   const count = totalOf(counts)
   return { ...example, count, isCut: count === countedRunsMax, sinceMs: oldest?.facts.atMs }
+}
+
+function isReplaced({ row }: StoredRun): boolean {
+  return row.failures?.replacedBy !== undefined
 }
 
 /** Reads only the first runs of each module and queue: whatever blocks a later run usually blocks the first runs too. */

@@ -11,16 +11,28 @@ import type { WriteGuard } from '../../../../store/engine-request.ts'
 import type { Recorded } from '../../journal/retried-records.ts'
 import { withReadingsOfFork } from '../../journal/recorded-readings.ts'
 import { JournalView } from '../../journal/journal-view.ts'
-import { changeOfRun, firstRow, reservedRow, startOf, together, updateOf, writeOf } from '../state/run-transactions.ts'
+import {
+  changeOfRun,
+  firstRow,
+  noChange,
+  reservedRow,
+  type RunChange,
+  startOf,
+  together,
+  unchanged,
+  updateOf,
+  writeOf,
+} from '../state/run-transactions.ts'
 import { appended } from '../decide/owner-decisions.ts'
 import { allTagsOf, ownTagsOf, tagsOf } from '../state/inherited-tags.ts'
-import { isKeptFailure, isSameFailure } from '../state/kept-failures.ts'
+import { isSameFailure } from '../state/kept-failures.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import type { MessageParts } from '../wait/inbox-messages.ts'
 import { holderKeyOf, pagePartOf, readJournal } from '../state/run-parts.ts'
 import {
   existingRun,
+  isFinished,
   journalIdOf,
   readRun,
   runIdOf,
@@ -30,6 +42,7 @@ import {
   unknownRun,
 } from '../state/rows.ts'
 import { unsettledHandlerOf } from '../control/late-handlers.ts'
+import { checkExclusions } from '../control/unchanged.ts'
 import { isSameCall } from '../state/same-call.ts'
 import { type KeptUndos, undosKeptByFork } from './kept-by-fork.ts'
 import { hasLaterRun } from './triggers.ts'
@@ -44,13 +57,23 @@ export interface Fork extends Claim {
   readonly from: NonNullable<RunSpec['forkedFrom']>
   /** The arguments of a fork that begins before the first step. Its `from.step` is empty. */
   readonly input?: Uint8Array | undefined
+  readonly once?: ReplacedOnce | undefined
 }
 
+/** Refuses the fork if its source has not succeeded, and a fork or a retry has already taken up that work. */
+export interface ReplacedOnce {
+  /** The caller has seen the source as failed, cancelled or stopped. If it no longer is, it was retried. */
+  readonly wasFailed: boolean
+}
+
+export type RefusedFork = { readonly reason: 'forked'; readonly fork: string } | { readonly reason: 'retried' }
+
 /** @throws CardumenError `run-unknown`, `step-unknown`, `run-exists`, `option-invalid`. */
-export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard): Promise<Started> {
+export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard): Promise<Started | RefusedFork> {
   const { member, contents, versions } = parts
   const { engine, clock } = member
   const { key, startId, from } = fork
+  let wasFailed = fork.once?.wasFailed === true
   for (;;) {
     const existing = await readRun(engine, key)
     if (existing !== undefined && isOver(existing.row, clock.wallMs()) && key !== from.key) {
@@ -60,6 +83,13 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (existing !== undefined) return await sameFork(parts, existing, fork)
     const source = await existingRun(engine, from.key)
     if (source.row.isBeingRemoved === true) throw unknownRun()
+    let stillFailed = noChange
+    if (fork.once !== undefined && awaitsRetry(source)) {
+      const { fork: earlier, stillUnforked } = await checkExclusions(engine, source, ['forked'])
+      if (earlier !== undefined) return { reason: 'forked', fork: earlier }
+      stillFailed = together(unchanged(source), stillUnforked)
+      wasFailed = true
+    } else if (wasFailed) return { reason: 'retried' }
     // The later run does not wait for a fork, so this also holds for a source that has not ended.
     if (!fork.isForced && (await hasLaterRun(engine, source))) throw supersededSource(source)
     const journal = fork.input === undefined ? await readJournal(engine, source.key, source.row) : []
@@ -73,10 +103,15 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     if (handler !== undefined) throw new CardumenError('option-invalid', handler)
     if (fork.input === undefined) await guard.write(() => versions.adopt(source.row.module))
     await guard.transact(noteOfFork(from.key, startId, { fork: key }))
-    if (!(await copy(parts, fork, source, entries, undos, guard))) continue
-    await releaseFailure(engine, source, guard)
+    if (!(await copy(parts, fork, source, entries, undos, stillFailed, guard))) continue
+    await markReplaced(engine, source, key, guard)
     return { isNew: true, runId: startId }
   }
+}
+
+function awaitsRetry({ row }: StoredRun): boolean {
+  const state = row.endedAs ?? row.state
+  return isFinished(state) && state.kind !== 'done'
 }
 
 function supersededSource({ key }: StoredRun): CardumenError {
@@ -84,13 +119,13 @@ function supersededSource({ key }: StoredRun): CardumenError {
   return new CardumenError('option-invalid', message, { hint: 'Fork the latest run of that key, or fork with force.' })
 }
 
-/** The fork has dealt with the failure of its source, which may now expire. If this is not reached, the source only stays. */
-async function releaseFailure(engine: Engine, source: StoredRun, guard: WriteGuard): Promise<void> {
-  if (!isKeptFailure(source.row)) return
+/** The fork has dealt with the failure of its source, which may now expire. If this is not reached, the source only stays, and is reported. */
+async function markReplaced(engine: Engine, source: StoredRun, replacedBy: string, guard: WriteGuard): Promise<void> {
+  if (source.row.state.kind !== 'failed') return
   for (;;) {
     const run = await readRun(engine, source.key)
-    if (run === undefined || !isSameFailure(source.row, run.row) || !isKeptFailure(run.row)) return
-    const failures = { count: 0, error: undefined, ...run.row.failures, isForked: true } as const
+    if (run === undefined || !isSameFailure(source.row, run.row)) return
+    const failures = { count: 0, error: undefined, ...run.row.failures, isForked: true, replacedBy } as const
     if ((await guard.transact(updateOf(run, { failures }))).succeeded) return
   }
 }
@@ -147,13 +182,14 @@ function entriesOf(
   return entries
 }
 
-/** Returns false if the key was taken meanwhile, or the source was removed or may have begun an undo. */
+/** Returns false if the key was taken meanwhile, the source was removed or may have begun an undo, or `conditions` fail. */
 async function copy(
   { member: { engine, clock }, contents }: MessageParts,
   fork: Fork,
   { row: source }: StoredRun,
   entries: readonly StoredEntry[],
   undos: KeptUndos,
+  conditions: RunChange,
   guard: WriteGuard,
 ): Promise<boolean> {
   const { key, startId, from } = fork
@@ -211,5 +247,6 @@ async function copy(
   }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })
   const start = changeOfRun(writeOf({ key, row: unfinished, version }, row))
-  return (await guard.transact(together(start, note, await undos.changeFor(engine, { key, row })))).succeeded
+  return (await guard.transact(together(start, note, conditions, await undos.changeFor(engine, { key, row }))))
+    .succeeded
 }

@@ -275,6 +275,8 @@ export interface RunRow extends RunSpec {
         readonly isHandled?: true
         /** The run was forked after its final failure. */
         readonly isForked?: true
+        /** The key of the latest such fork. Unset in older rows. */
+        readonly replacedBy?: string
       }
     | undefined
   /** Stored before the first step begins, because a step has no record until it ends. With `declaresSteps`, the claim does that. */
