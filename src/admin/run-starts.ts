@@ -21,6 +21,8 @@ interface Call {
   readonly work: string
   readonly functionName: string
   readonly args: readonly unknown[]
+  /** A release that has the function is about to be deployed. */
+  readonly mayBeUndeclared?: boolean | undefined
 }
 
 /** The works that were ever served, and the modules that have had runs. */
@@ -44,7 +46,14 @@ export async function startRun(system: System, call: Call, options: StartOptions
   const { runs } = system.internals
   checkText('The name of the function', functionName, nameCharactersMax)
   const module = (await startableModules(system)).find((each) => each === work || workNameOf(each) === work)
-  if (module !== undefined) return await runs.startIn(module, functionName, args, options)
+  if (module !== undefined) {
+    const declared = call.mayBeUndeclared === true ? [] : await declaredFunctions(system, module)
+    if (declared.length > 0 && !declared.includes(functionName))
+      throw new CardumenError('name-unknown', `The work ${quoted(work)} has no function ${quoted(functionName)}.`, {
+        hint: `Choose one of: ${abridged(declared.join(', '), hintCharactersMax)}`,
+      })
+    return await runs.startIn(module, functionName, args, options)
+  }
   const known = abridged((await startableNames(system)).join(', '), hintCharactersMax)
   throw new CardumenError('name-unknown', `This system knows no work or module ${quoted(work)}.`, {
     hint: known === '' ? 'Start the program that serves it first.' : `Choose one of: ${known}`,

@@ -173,8 +173,8 @@ export function cancellationOf(
 ): CardumenError {
   const message =
     limit !== undefined
-      ? `Attempt ${limit.attempt} of the run "${key}" did not end within ${limit.timeoutMs} ms.`
-      : `The run "${key}" ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
+      ? `Attempt ${limit.attempt} of the run ${JSON.stringify(key)} did not end within ${limit.timeoutMs} ms.`
+      : `The run ${JSON.stringify(key)} ${reason === 'cancelled' ? 'was cancelled' : 'has missed its deadline'}.`
   return new CardumenError(reason, remark === undefined ? message : `${message} ${remark}`, { executed: 'unknown' })
 }
 
@@ -202,6 +202,6 @@ export function attemptTimedOut({ step, attempt, timeoutMs }: Timing): CardumenE
 export function childKeyTaken(parent: string, { key, isKeyChosen }: Extract<Entry, { kind: 'child' }>): CardumenError {
   const hint =
     'Parents can share a run of one function if each has onConflict: "use-existing", in step.with or in the defaults of that function.'
-  const message = `The run "${parent}" cannot start "${key}": a run with another function, input, carried value or parent has that key. Give the step another ${isKeyChosen ? 'key' : 'name'}.`
+  const message = `The run ${JSON.stringify(parent)} cannot start "${key}": a run with another function, input, carried value or parent has that key. Give the step another ${isKeyChosen ? 'key' : 'name'}.`
   return new CardumenError(isKeyChosen ? 'run-exists' : 'option-invalid', message, isKeyChosen && { hint })
 }

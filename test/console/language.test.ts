@@ -5,6 +5,9 @@ import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
+import { intervalInWords } from '../../src/services/durable/schedules/calendar.ts'
+import { patternInWords } from '../../src/services/durable/schedules/pattern-words.ts'
+import { fc } from '../support/seeded-properties.ts'
 
 const folder = join(root, 'src/console/page')
 
@@ -62,6 +65,81 @@ describe('the Spanish of the page', () => {
     for (const text of ["'Elige un paso.'", "'No hay nada. Pulsa el botón.'", "'Aquí verás algo'", "'El fichero'"])
       assert.equal(faultsIn(text).length, 1, text)
     assert.deepEqual(faultsIn("'Elija un paso. La consola ejecuta el escenario, y usted verá su estado.'"), [])
+  })
+})
+
+describe("the Spanish of the server's texts", () => {
+  interface Sentences {
+    readonly sentences: readonly (readonly [english: string, spanish: string])[]
+    inLanguage(english: string): { readonly text: string; readonly isWhole: boolean }
+    timingText(english: string): string
+  }
+
+  function inSpanish(test: TestContext): Promise<Sentences> {
+    test.mock.getter(navigator, 'languages', () => ['es'])
+    return import(pathToFileURL(join(folder, 'spanish-sentences.ts')).href)
+  }
+
+  it('has only sentences whose words the server still says', async (test) => {
+    const files = globSync('src/{admin,console/work,services}/**/*.ts', { cwd: root, exclude: ['**/*.test.ts'] })
+    const source = files.map((file) => readFileSync(join(root, file), 'utf8')).join('\n')
+    // The server joins these from smaller parts.
+    const joined =
+      /^(directory|at step|At least|\{#\} jobs|1 job|Not acknowledged|The (alarm|job|run waits|queue runs|group|queue \{\} is|run has failed|step "|schedule has a))/
+    const lost = (await inSpanish(test)).sentences
+      .filter(([english]) => !joined.test(english))
+      .flatMap(([english]) => english.split(/\{#?\}|(?<=\.) /).map((part) => part.replace(/\.$/, '').trim()))
+      .filter((part) => !source.includes(part))
+    assert.deepEqual(lost, [])
+  })
+
+  it('translates any sequence of its sentences, and keeps their names and an unknown end', async (test) => {
+    const { sentences, inLanguage } = await inSpanish(test)
+    const name = fc.stringMatching(/^[\w/$&-]([\w/.$&-]{0,8}\w)?$/)
+    const sentence = fc.tuple(fc.constantFrom(...sentences), name).map(([[english, spanish], word]) => {
+      const values = (english.match(/\{#?\}/g) ?? []).map((place) => (place === '{}' ? word : '12'))
+      const filled = english.replace(/\{#?\}/g, (place) => (place === '{}' ? word : '12'))
+      return [filled.trimEnd(), spanish.replace(/\$(\d)/g, (_, at) => values[at - 1] ?? '').trimEnd()]
+    })
+    fc.assert(
+      fc.property(
+        fc.array(sentence, { minLength: 1, maxLength: 3 }),
+        fc.constantFrom('', 'card declined'),
+        (all, end) => {
+          const [english = '', text] = [0, 1].map((side) => [...all.map((pair) => pair[side]), end].join(' '))
+          assert.deepEqual(inLanguage(english), { text, isWhole: end === '' })
+        },
+      ),
+      { numRuns: 300 },
+    )
+  })
+
+  it('leaves no English word in the timing of a schedule', async (test) => {
+    const { timingText } = await inSpanish(test)
+    assert.equal(
+      timingText('at 02:00 every day (America/Port_of_Spain)'),
+      'a las 02:00 cada día (America/Port_of_Spain)',
+    )
+    const field = (...special: string[]) => fc.constantFrom('*', '1', '2,4', '1-5', '*/2', ...special)
+    const pattern = fc.tuple(
+      field('0'),
+      field('0'),
+      field(),
+      field('L', 'LW', '15W', '1,L'),
+      field('7-12', '6', '8,9', '10,11'),
+      field('0,6', '5L', '1#1', '1#2', '2#3', '3#4', '4#5', '+1'),
+    )
+    const timing = fc.oneof(
+      pattern.map((fields) => patternInWords(fields.join(' '))),
+      fc.constantFrom(1e3, 9e4, 6e4, 12e4, 36e5, 72e5, 864e5, 1728e5).map(intervalInWords),
+    )
+    fc.assert(
+      fc.property(timing, (english) => {
+        const left = new Set(timingText(english).match(/\p{L}+/gu)).intersection(new Set(english.match(/\p{L}+/gu)))
+        assert.deepEqual([...left], [])
+      }),
+      { numRuns: 300 },
+    )
   })
 })
 

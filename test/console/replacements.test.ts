@@ -121,7 +121,7 @@ it('refuses a second replacement on the command line, and its hint gives one', s
     assert.equal(code, 1)
     assert.match(stderr, /already started again as "cli-2".*--include forked/s)
   }
-  assert.match((await work('runs cli')).stdout, /replaced by +cli-2/)
+  assert.match((await work('runs cli')).stdout, /replaced +by cli-2/)
   assert.equal(await chargesOf('cli'), 1)
   assert.equal((await work('rerun cli --include forked')).code, 0)
   assert.equal(await chargesOf('cli'), 2)

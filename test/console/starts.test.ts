@@ -92,6 +92,8 @@ describe('a start by hand', slow, () => {
     assert.partialDeepStrictEqual(await system.runs.get('e').describe(), { queue: '/queues/shop', attempts: 2 })
     assert.equal(await work('start shop echo --key later --delay 1h --queue /other --attempts 5 --tag t'), 'later\n')
     assert.match(await work('start shpo echo', 1), /Choose one of: shop/)
+    assert.match(await work('start shop ecoh', 1), /has no function "ecoh".*Choose one of: approval, echo/s)
+    assert.equal(await work('start shop soon --undeclared --delay 1h --key soon'), 'soon\n')
     assert.match(await work('start shop echo Cusco', 2), /Argument 1 is not valid JSON/)
     assert.match(await audit(), /started shop echo key="e"/)
     assert.doesNotMatch(await audit(), /Cusco/)

@@ -25,7 +25,7 @@ export const consoleMutants: readonly TestedMutant[] = [
     breaks: 'The groups of failed runs show a hidden value that an error quotes.',
     reverts: 'b68a7236',
     file: 'src/console/work/failure-groups.ts',
-    find: 'hiddenFields()\n      .inText(run.failure)',
+    find: 'hiddenFields().inText(run.failure)',
     replace: 'run.failure',
     test: { file: 'test/console/production.test.ts', title: 'neither lists nor finds a hidden value' },
   },

@@ -188,7 +188,7 @@ export class Surveyor implements AsyncDisposable {
     this.#seenMs = new Map()
     return problems.map((each) => {
       if (each.sinceMs !== undefined) return each
-      const id = `${each.kind} ${each.subject} ${each.kind === 'steps-failing' ? '' : each.example}`
+      const id = `${each.kind} ${each.subject} ${each.kind === 'steps-failing' || each.kind === 'runs-stuck' ? '' : each.example}`
       this.#seenMs.set(id, earlier.get(id) ?? nowMs)
       return { ...each, sinceMs: earlier.get(id) }
     })

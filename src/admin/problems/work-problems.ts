@@ -22,7 +22,7 @@ import {
   surveyQueues,
 } from '../../services/durable/queues/inspect.ts'
 import { overdueAfterMs, readAllWorkedOff, readWorkedOff } from '../../services/durable/runs/client.ts'
-import { failedRuns, stuckRuns } from '../../services/durable/runs/read/inspect.ts'
+import { failedRuns, lastEndMsOf, stuckRuns } from '../../services/durable/runs/read/inspect.ts'
 import { conditionOf, type Previews, scheduleTable } from '../../services/durable/schedules/inspect.ts'
 import { readShortage } from '../../services/files/client.ts'
 import { cacheHostsOf, readDrainedHosts } from '../../services/members/drained-hosts.ts'
@@ -133,7 +133,12 @@ export async function queueProblems(system: System, nowMs: number): Promise<Foun
     // Programs may wait for days for their cores.
     const waitMsMax = subject === programsQueue ? Infinity : queueWaitMsMax
     if (queue.problem === undefined && waitMs <= (isIdle ? standstillMsMax : waitMsMax)) return []
-    const common = { subject, sinceMs: nowMs - waitMs, count: ready, isCut: queue.cutStates.includes('ready') }
+    // A wait is normal while the queue works, until it exceeds its limit.
+    const sinceMs =
+      isIdle || isPaused
+        ? Math.max(nowMs - waitMs, await lastEndMsOf(member.engine, queue.id))
+        : Math.min(nowMs, nowMs - waitMs + waitMsMax)
+    const common = { subject, sinceMs, count: ready, isCut: queue.cutStates.includes('ready') }
     const waiting = `${common.isCut ? 'At least ' : ''}${counted(ready, 'job is', 'jobs are')} ready, the oldest for ${duration(waitMs)}.`
     if (isPaused) return problem('queue-paused', { ...common, why: waiting, commands: [show, `${show} --resume`] })
     let cause = isIdle ? 'None is running.' : bottleneckOf(queue)
@@ -172,7 +177,7 @@ export async function scheduleProblems(
   const problems: Problem[] = []
   const previews: Previews = new Map()
   const looks = (await rowsOf(system, scheduleTable)).map(async (row): Promise<ScheduleFacts[]> => {
-    const { id, path, nextAtMs, lastAtMs } = row
+    const { id, path, nextAtMs } = row
     const commands = [`cardumen work schedules ${shellWord(path)}`]
     if (!Object.hasOwn(row, 'template'))
       problems.push(
@@ -180,7 +185,7 @@ export async function scheduleProblems(
       )
     if (nextAtMs === undefined || nextAtMs === Infinity) return []
     const lateMs = Math.max(0, nowMs - nextAtMs)
-    const { backlog, problems: causes } = await conditionOf(member, runs.starts, id, row, previews)
+    const { backlog, queue, problems: causes } = await conditionOf(member, runs.starts, id, row, previews)
     const told = (['rows', 'start', 'clock', 'run', 'backlog'] as const).flatMap((cause) => causes.get(cause) ?? [])
     let isLate = lateMs > lateMsMax
     // The work is reported as overdue if its calls have stopped.
@@ -192,12 +197,13 @@ export async function scheduleProblems(
       problems.push(
         problem('schedule-late', {
           subject: path,
-          sinceMs: isLate ? nextAtMs : lastAtMs,
+          sinceMs: isLate ? nextAtMs : undefined,
           why: told.join(' '),
           commands,
         }),
       )
-    const unserved = told.length === 0 && !isDueOnly ? await runs.problemOfModule(row.template.module) : undefined
+    const unserved =
+      told.length === 0 && !isDueOnly ? await runs.problemOfModule(row.template.module, queue) : undefined
     if (unserved !== undefined) problems.push(problem('schedule-unserved', { subject: path, why: unserved, commands }))
     return [{ path, lateMs, backlog }]
   })

@@ -130,9 +130,14 @@ const topicColumns: readonly Column<ListedTopic>[] = [
 
 const subscriptionColumns: readonly Column<SubscriptionDescription>[] = [
   { title: 'SUBSCRIPTION', cell: ({ name }) => name },
-  { title: 'STATE', cell: ({ isPaused }) => (isPaused ? 'paused' : 'active') },
+  { title: 'STATE', cell: stateOf },
   ...(['waiting', 'running', 'failed', 'expired'] as const).map(countColumn),
 ]
+
+function stateOf({ isPaused, pause }: SubscriptionDescription): string {
+  if (isPaused) return 'paused'
+  return pause === undefined ? 'active' : 'all work paused'
+}
 
 const failedColumns: readonly Column<FailedMessage>[] = [
   countColumn('number'),

@@ -1,5 +1,6 @@
 /** `cardumen work queues`: lists queues, shows one or its failed jobs, and steers it. */
 import { InvalidArgumentError } from 'commander'
+import type { QueueCondition } from '../../admin/queue-conditions.ts'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
 import { counted } from '../../admin/units.ts'
@@ -47,6 +48,7 @@ const actions = [
   'follow',
   'countDone',
 ] as const
+type ShownQueue = QueueDescription & QueueCondition
 const cleaned = ['done', 'failed', 'cancelled'] as const
 
 export const queuesCommand = defineCommand({
@@ -99,10 +101,8 @@ export const queuesCommand = defineCommand({
     if (path !== undefined) checkedPath(path)
     if (action === 'clean') await announceSystem(options)
     await using system = await joinExisting(options)
-    const { hasAnyWorker } = await import('../../services/durable/runs/client.ts')
-    const hasWorkers = await hasAnyWorker(system.internals.member)
-    if (path === undefined) return await list(system, hasWorkers, isJson)
-    const { capability } = await system.internals.resources.existing(path, ['queue'])
+    if (path === undefined) return await list(system, isJson)
+    const { capability, id } = await system.internals.resources.existing(path, ['queue'])
     const queue = system.queue(capability)
     const isDeliberate = options.yes === true || (options.olderThan ?? 0) > 0
     if (isBulk && (options.dryRun ?? !isDeliberate)) {
@@ -121,7 +121,7 @@ export const queuesCommand = defineCommand({
     switch (action) {
       case undefined:
       case 'countDone':
-        return show(await queue.describe({ countDone: options.countDone }), hasWorkers, isJson)
+        return await show(system, id, await queue.describe({ countDone: options.countDone }), isJson)
       case 'failed':
         return await listFailed(queue.failed(), isJson)
       case 'follow':
@@ -178,7 +178,8 @@ async function follow(jobs: AsyncIterable<EndedJob>, isJson: boolean): Promise<v
   }
 }
 
-async function list({ internals }: System, hasWorkers: boolean, isJson: boolean): Promise<void> {
+async function list(system: System, isJson: boolean): Promise<void> {
+  const { internals } = system
   const { describeQueues } = await import('../../services/durable/queues/inspect.ts')
   const queues = await internals.queues.all()
   const rows: QueueDescription[] = []
@@ -189,18 +190,28 @@ async function list({ internals }: System, hasWorkers: boolean, isJson: boolean)
       progress.advanceTo(rows.length)
     }
   }
-  printByPath(columnsOf(hasWorkers, rows), rows, { json: isJson, ifEmpty: 'There are no queues.' })
+  if (isJson) return printByPath([], rows, { json: true, ifEmpty: '' })
+  const { withConditions } = await import('../../admin/queue-conditions.ts')
+  const shown = await withConditions(
+    system,
+    rows.map((row, at) => ({ ...row, id: queues[at]?.id ?? '' })),
+  )
+  printByPath(columnsOf(shown), shown, { json: false, ifEmpty: 'There are no queues.' })
 }
 
-function show(queue: QueueDescription, hasWorkers: boolean, isJson: boolean): void {
-  if (isJson) return print(JSON.stringify(queue))
+async function show(system: System, id: string, described: QueueDescription, isJson: boolean): Promise<void> {
+  if (isJson) return print(JSON.stringify(described))
+  const { withConditions } = await import('../../admin/queue-conditions.ts')
+  const [queue] = await withConditions(system, [{ ...described, id }])
+  if (queue === undefined) return
   printFacts([
-    ...columnsOf(hasWorkers, [queue]).map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
+    ...columnsOf([queue]).map((column) => [column.title.toLowerCase(), column.cell(queue)] as const),
     ['done', queue.done?.toString()],
     ['resumes', queue.pausedUntilMs === undefined ? undefined : timeText(queue.pausedUntilMs)],
-    ['problem', queue.problem],
+    ['problem', queue.problem ?? queue.why],
   ])
-  if (!hasWorkers) note('No member runs durable functions now; start one with "cardumen up".')
+  if (!queue.hasWorkers)
+    note('Start the program that serves its jobs. For those of a module, "cardumen up" starts a worker.')
 }
 
 async function listFailed(jobs: AsyncIterable<FailedJob>, isJson: boolean): Promise<void> {
@@ -227,18 +238,11 @@ async function lineOf(job: FailedJob, isJson: boolean): Promise<string | undefin
   return oneLine([timeText(job.failedAtMs), run.key, run.functionName, failure].join('  '))
 }
 
-function columnsOf(hasWorkers: boolean, queues: readonly QueueDescription[]): readonly Column<QueueDescription>[] {
+function columnsOf(queues: readonly ShownQueue[]): readonly Column<ShownQueue>[] {
   const heldColumn: Column<QueueDescription> = { ...countColumn('held'), cell: ({ held = 0 }) => String(held) }
   return [
     { title: 'PATH', isWhole: true, cell: ({ path }) => path },
-    {
-      title: 'STATE',
-      cell: ({ isPaused, problem }) => {
-        if (problem !== undefined) return 'damaged'
-        if (isPaused) return 'paused'
-        return hasWorkers ? 'active' : 'no workers'
-      },
-    },
+    { title: 'STATE', cell: ({ state }) => state },
     countColumn('ready'),
     ...(queues.some(({ held }) => held !== undefined) ? [heldColumn] : []),
     ...(['running', 'waiting', 'failed'] as const).map(countColumn),

@@ -519,7 +519,7 @@ async function show(
     member: run.member,
     parent: run.parent,
     'fork of': run.forkedFrom,
-    'replaced by': run.replacedBy,
+    replaced: run.replacedBy && `by ${run.replacedBy}`,
     'old key': run.movedFrom,
     tags: run.tags?.join(', '),
     awaits: awaitedText(run),

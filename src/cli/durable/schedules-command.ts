@@ -82,6 +82,7 @@ function show(schedule: ScheduleDescription): void {
     ['pause', schedule.pause],
     ['problem', schedule.problem],
     ['last run', schedule.lastRun],
+    ['last extra', schedule.lastExtraRun && `${schedule.lastExtraRun}, at ${timeText(schedule.lastExtraAtMs)}`],
     ['all runs', `cardumen work runs --prefix ${shellWord(schedule.runPrefix)}`],
   ])
 }
@@ -100,5 +101,5 @@ const columns: readonly Column<ScheduleDescription>[] = [
   countColumn('backlog'),
   countColumn('skipped'),
   { title: 'FIRES', isProse: true, cell: ({ inWords }) => inWords },
-  { title: 'PROBLEM', isProse: true, cell: ({ problem }) => problem ?? '' },
+  { title: 'PROBLEM', isProse: true, cell: ({ pause, problem }) => [pause, problem].filter(Boolean).join(' ') },
 ]

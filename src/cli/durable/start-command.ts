@@ -53,6 +53,7 @@ export const startCommand = defineCommand({
     timeOption('--delay <time>', 'begin it after this time'),
     option('--tag <tag>', 'a tag of the run; may be repeated', repeated),
     option('--carried <json>', "the value for the work's middleware, such as a tenant"),
+    option('--undeclared', 'accept a function that only a later release of the work will have'),
     ...sharedInputs,
   ],
   examples: [
@@ -64,14 +65,10 @@ export const startCommand = defineCommand({
     const args = (await givenArguments(options, values)) ?? []
     const { key, queue, attempts, delay: delayMs, tag: tags } = options
     const carried = await jsonOperand('--carried', options.carried, contentBytesMax)
-    const { declaredFunctions, startRun } = await import('../../admin/run-starts.ts')
+    const { startRun } = await import('../../admin/run-starts.ts')
     await using system = await joinExisting(options)
-    const run = await startRun(system, { work, functionName, args }, { key, queue, attempts, delayMs, tags, carried })
-    // A release that has the function may be about to be deployed, so this is no reason to refuse.
-    const known = await declaredFunctions(system, work)
-    if (known.length > 0 && !known.includes(functionName))
-      note(oneLine(`The work ${work} has not declared ${functionName}. Its functions are: ${known.join(', ')}`))
-    return await report(run, options)
+    const call = { work, functionName, args, mayBeUndeclared: options.undeclared }
+    return await report(await startRun(system, call, { key, queue, attempts, delayMs, tags, carried }), options)
   },
 })
 

@@ -38,6 +38,9 @@ export const connectionProblem = signal<'unreachable' | 'session-absent' | 'cons
 export const loginUrl = signal<string | null | undefined>(undefined)
 const revealedPlace = signal<string | undefined>(undefined)
 const changesMade = signal(0)
+const silenceMsMax = 4_000
+let openRequests = 0
+let silence: number | undefined
 
 const place = computed(() => JSON.stringify([currentView(), parameter('id')]))
 // Fields are hidden again as soon as the operator turns to something else.
@@ -123,9 +126,28 @@ export function failureOf(error: unknown): Failure {
   return { code: 'unreachable', message: String(error), executed: 'unknown' }
 }
 
+/**
+ * A stopped process or a cut network neither answers nor refuses. One slow request proves nothing while others are answered,
+ * so the time counts from the last answer, or from the first request after it.
+ */
+function watchSilence(): void {
+  silence ??= setTimeout(() => {
+    silence = undefined
+    connectionProblem.value ??= 'unreachable'
+  }, silenceMsMax)
+}
+
+function restartSilence(): void {
+  clearTimeout(silence)
+  silence = undefined
+  if (openRequests > 0) watchSilence()
+}
+
 async function post(name: string, input: unknown, signal: AbortSignal | null = null): Promise<unknown> {
   let response: Response
   let body: unknown
+  openRequests++
+  watchSilence()
   try {
     const headers = { 'content-type': 'application/json' }
     response = await fetch(`api/${name}${isRevealing() ? '?reveal' : ''}`, {
@@ -138,7 +160,10 @@ async function post(name: string, input: unknown, signal: AbortSignal | null = n
   } catch (error) {
     if (signal?.aborted !== true) connectionProblem.value = 'unreachable'
     throw error
+  } finally {
+    if (--openRequests === 0) restartSilence()
   }
+  restartSilence()
   const code = response.ok ? undefined : (body as Failure).code
   connectionProblem.value = code === 'session-absent' || code === 'console-closed' ? code : undefined
   if (code === 'session-absent') loginUrl.value = (body as { readonly loginUrl?: string | null }).loginUrl

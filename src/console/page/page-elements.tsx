@@ -6,6 +6,7 @@ import type { Failure } from '../../http/http-failure.ts'
 import type { ShownFailure } from './api.ts'
 import { addressOf, type Parameters, parameter } from './page-address.ts'
 import { words } from './page-language.ts'
+import { inLanguage } from './spanish-sentences.ts'
 import './parts.css'
 
 export interface Column<Row> {
@@ -47,6 +48,17 @@ export function visible(text: string): string {
 /** Text from the system or its users. It cannot change the direction of what stands around it. */
 export function Text({ children }: { readonly children: string }): JSX.Element {
   return <bdi>{visible(children)}</bdi>
+}
+
+/** A text of the server, which has only English. */
+export function Said({ children }: { readonly children: string }): JSX.Element {
+  const { text, isWhole } = inLanguage(children)
+  return <bdi lang={isWhole ? undefined : 'en'}>{visible(text)}</bdi>
+}
+
+/** For a cell or a fact that may be absent. */
+export function said(text: string | undefined): JSX.Element | undefined {
+  return text === undefined ? undefined : <Said>{text}</Said>
 }
 
 /** A value of a user, as JSON; a string is shown as it is. */
@@ -222,7 +234,7 @@ export function Problem({ failure }: { readonly failure: ShownFailure }): JSX.El
   return (
     <p class="notice bad" role="alert">
       <code>{visible(failure.code)}</code> {failure.lead !== undefined && `${failure.lead} `}
-      <span lang="en">{visible([failure.message, failure.hint].join(' '))}</span>
+      <Said>{[failure.message, failure.hint].join(' ')}</Said>
       {failure.executed !== 'no' && ` (${t.ran}: ${t.executed[failure.executed]})`}
     </p>
   )

@@ -17,6 +17,7 @@ export function words<Words>(english: Words, spanish: NoInfer<Words>): Words {
 export const terms = words(
   {
     actions: 'Actions',
+    allPaused: 'all work paused',
     attempt: 'Attempt',
     branch: 'Branch',
     calls: 'Calls',
@@ -31,6 +32,7 @@ export const terms = words(
     module: 'Module',
     name: 'Name',
     never: 'never',
+    noWorkers: 'no workers',
     object: 'Object',
     outcome: 'Outcome',
     owner: 'Owner',
@@ -46,6 +48,7 @@ export const terms = words(
   },
   {
     actions: 'Acciones',
+    allPaused: 'todo en pausa',
     attempt: 'Intento',
     branch: 'Rama',
     calls: 'Llamadas',
@@ -60,6 +63,7 @@ export const terms = words(
     module: 'Módulo',
     name: 'Nombre',
     never: 'nunca',
+    noWorkers: 'sin trabajadores',
     object: 'Objeto',
     outcome: 'Resultado',
     owner: 'Propietario',

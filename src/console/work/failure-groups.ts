@@ -1,6 +1,7 @@
 /** Groups failed runs whose errors differ only in ids and numbers. Status codes and error codes keep them apart. */
 import { STATUS_CODES } from 'node:http'
 import { hiddenFields } from '../../admin/hiding.ts'
+import { attempt } from '../../base/thrown.ts'
 import type { RunSummary } from '../../services/durable/run-types.ts'
 
 const functionsShownMax = 3
@@ -15,7 +16,7 @@ const codeLabel =
 /** What comes before an HTTP status that has no label: the start of a message, a bracket, or a word such as "returned". */
 const statusLead = /(?:^|: |[([]|\b(?:error|with|returned|responded|response|answered|replied|got|received) )$/i
 const evidentCode = /^(?:E\d{5}|ORA-\d{5}|ERR_\w+)$/
-const failedStep = /^at step(?:\.\w+)? "(.*?)"(?: \(number (\d+)\))?: /
+const failedStep = /^at step(?:\.\w+)? ("(?:[^"\\]|\\.)*")(?: \(number (\d+)\))?: /
 
 const patterns = new WeakMap<RunSummary, string>()
 
@@ -38,17 +39,23 @@ export function patternOf(run: RunSummary): string | undefined {
   if (run.failure === undefined) return undefined
   const pattern =
     patterns.get(run) ??
-    (hiddenFields()
-      .inText(run.failure)
-      .slice(0, comparedCharactersMax)
-      .replace(word, (text, at: number, whole: string) =>
+    (withoutKey(hiddenFields().inText(run.failure).slice(0, comparedCharactersMax), run.key).replace(
+      word,
+      (text, at: number, whole: string) =>
         (text === run.key || variable.test(text)) && !isCode(text, whole.slice(0, at), whole.slice(at + text.length))
           ? '…'
           : text,
-      ) ||
+    ) ||
       '…')
   patterns.set(run, pattern)
   return pattern
+}
+
+/** A key of several words is not found among the words of the text. */
+function withoutKey(text: string, key: string): string {
+  if (key.match(word)?.[0] === key) return text
+  const forms = [JSON.stringify(key).slice(1, -1), key].map((form) => RegExp.escape(form)).join('|')
+  return text.replace(new RegExp(`(?<![\\p{L}\\p{N}])(?:${forms})(?![\\p{L}\\p{N}])`, 'gu'), '…')
 }
 
 function isCode(text: string, before: string, after: string): boolean {
@@ -63,7 +70,8 @@ export function failureGroupsOf(runs: readonly RunSummary[]): FailureGroup[] {
   return Array.from(Map.groupBy(failed, patternOf), ([pattern = '', alike]): FailureGroup => {
     alike.sort((left, right) => (left.endedAtMs ?? 0) - (right.endedAtMs ?? 0))
     const { key, failure: example = '', endedAtMs: lastAtMs = 0 } = alike.at(-1) as RunSummary
-    const [, name, occurrence = 1] = failedStep.exec(example) ?? []
+    const [, quoted = '', occurrence = 1] = failedStep.exec(example) ?? []
+    const name = attempt(() => JSON.parse(quoted) as string)
     return {
       ...{ pattern, example, key, count: alike.length, firstAtMs: alike[0]?.endedAtMs ?? 0, lastAtMs },
       functionNames: [...new Set(alike.map(({ functionName }) => functionName))].slice(0, functionsShownMax),

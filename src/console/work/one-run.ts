@@ -66,7 +66,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
         const [run, timeline] = await timelines.read(handle.key, { ...choice, page, limit: rowsPerPage }, signal)
         const outline = await outlineOf(member.engine, run, (row) => runs.problemOf(row), timeline.problem)
         const { input, carried, progress, result, error, messages, problem, continued, ...rest } = outline
-        const { steps, start, total, counts, orders, last } = timeline
+        const { steps, start, total, counts, orders, last, interruption } = timeline
         const { state, failures, hasOutput = false } = run.row
         return {
           ...rest,
@@ -76,6 +76,7 @@ export function oneRunOperations({ system }: ConsoleContext) {
           counts,
           orders,
           last,
+          interruption,
           hasOutput,
           owingChild: (await owingChildOf(member.engine, run.key, steps))?.key,
           problem: problemText(problem),

@@ -32,7 +32,7 @@ export class RunFinder {
 
   /**
    * Returns the newest matches in every state, since the page shows a count for each and then chooses. Older runs are only
-   * counted. The store cannot count them by member, or by the pattern of their error, so then their number is unknown.
+   * counted. The store cannot count them by the pattern of their error, so then their number is unknown.
    */
   async find(filter: RunFilter): Promise<Omit<FoundRuns, 'runs'> & { readonly runs: readonly Match[] }> {
     const criteria = await this.#criteriaOf(filter)
@@ -40,7 +40,7 @@ export class RunFinder {
       this.newest.find({}, answerMsMax),
       criteria && this.newest.find(criteria, answerMsMax),
     ])
-    const isCounted = (filter.member ?? filter.pattern) === undefined
+    const isCounted = filter.pattern === undefined
     return {
       runs: await this.#matches(found.runs, unfiltered.runs, filter),
       older: isCounted ? found.older : found.older.map(({ state }) => ({ state, count: 0, isCut: true })),
@@ -64,13 +64,7 @@ export class RunFinder {
     return await this.#matches(runs, (await this.newest.find({}, Infinity)).runs, filter)
   }
 
-  async #criteriaOf({
-    state: _state,
-    member: _member,
-    pattern: _pattern,
-    queue,
-    ...others
-  }: RunFilter): Promise<Criteria | undefined> {
+  async #criteriaOf({ state: _state, pattern: _pattern, queue, ...others }: RunFilter): Promise<Criteria | undefined> {
     if (queue === undefined && Object.values(others).every((value) => value === undefined)) return undefined
     const { engine } = this.#context.system.internals.member
     const named = await criteriaOf(engine, { queue }).catch(recoverWith(undefined, 'name-unknown'))
@@ -81,7 +75,7 @@ export class RunFinder {
   async #matches(
     matching: readonly ListedRun[],
     unfiltered: readonly ListedRun[],
-    { member, pattern }: RunFilter,
+    { pattern }: RunFilter,
   ): Promise<Match[]> {
     // A situation is what keeps a run from going on. Many runs share one, so its problem is looked up once.
     const problems = new Map<string, string | undefined>()
@@ -98,11 +92,7 @@ export class RunFinder {
     markExclusions(all)
     return matching
       .flatMap(({ summary }) => all.get(summary.key) ?? [])
-      .filter(
-        (run) =>
-          (pattern === undefined || patternOf(run.summary) === pattern) &&
-          (member === undefined || run.members.includes(member)),
-      )
+      .filter((run) => pattern === undefined || patternOf(run.summary) === pattern)
   }
 }
 

@@ -5,7 +5,7 @@ import type { ShownRow } from '../../names/name-rows.ts'
 import { rightsText } from '../../../kernel/capabilities/rights.ts'
 import { type Answer, type ResultOf, useQuery } from '../api.ts'
 import { number, terms, time, words } from '../page-language.ts'
-import { Answered, Facts, Link, MemberLink, Text, visible } from '../page-elements.tsx'
+import { Answered, Facts, Link, MemberLink, Text, visible, Said } from '../page-elements.tsx'
 import { CapabilityFacts } from './capability-details.tsx'
 import { KeptService } from './kept-service.tsx'
 import { NarrowForm } from './narrow-form.tsx'
@@ -84,7 +84,7 @@ function Found({ path, row, capabilities }: NonNullable<ResultOf<'name'>>): JSX.
           </p>
           {first.isWork && <KeptService path={path} />}
           <h3>{t.says}</h3>
-          <Said path={path} />
+          <Info path={path} />
           {capabilities.map((facts, at) => (
             <div key={at}>
               <h3>{capabilities.length === 1 ? t.capability : t.replica(at + 1, capabilities.length)}</h3>
@@ -137,13 +137,13 @@ function RowFacts({ row: { enteredMs, enteredBy, version, masks = [] } }: { read
   )
 }
 
-function Said({ path }: { readonly path: string }): JSX.Element {
+function Info({ path }: { readonly path: string }): JSX.Element {
   return (
     <Answered answer={useQuery('nameInfo', { path }, 3_000)}>
       {({ info, figures }) => (
         <>
           <p>
-            <Text>{info}</Text>
+            <Said>{info}</Said>
           </p>
           {figures.length > 0 && (
             <details>

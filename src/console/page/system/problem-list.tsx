@@ -5,7 +5,7 @@ import type { Problem, ProblemKind } from '../../../admin/problems/system-proble
 import type { Parameters } from '../page-address.ts'
 import type { Answer, ResultOf } from '../api.ts'
 import { counted, duration, language, number, time, words } from '../page-language.ts'
-import { Answered, Badge, Copyable, Link, Text } from '../page-elements.tsx'
+import { Answered, Badge, Copyable, Link, Text, Said } from '../page-elements.tsx'
 
 /** The page's shell fetches the problems, since the menu shows their count in every view. */
 export const problems = signal<Answer<ResultOf<'problems'>>>({})
@@ -314,11 +314,9 @@ function Shown({ problem, nowMs }: { readonly problem: Problem; readonly nowMs: 
         )}
       </p>
       <p>
-        <span lang="en">
-          <Text>{why}</Text>
-        </span>{' '}
+        <Said>{why}</Said>{' '}
         {kind.startsWith('runs') && example !== undefined && (
-          <Link view="work" to={{ id: example, member: undefined }}>
+          <Link view="work" to={{ kind: 'runs', id: example, member: undefined }}>
             {t.latest}
           </Link>
         )}

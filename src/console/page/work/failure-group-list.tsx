@@ -5,6 +5,7 @@ import type { RunFilter } from '../../work/run-matches.ts'
 import { ask, type ResultOf } from '../api.ts'
 import { number, time, words } from '../page-language.ts'
 import { Link, Text } from '../page-elements.tsx'
+import { inLanguage } from '../spanish-sentences.ts'
 import { includedIn, LeftOut } from './left-out.tsx'
 import { ActionButton } from './run-action-buttons.tsx'
 import { atLeast, outcomeText, runAt } from './work-parts.tsx'
@@ -46,7 +47,7 @@ export function FailureGroups(props: {
       of={of}
       count={count}
       isCut={isCut}
-      subject={pattern}
+      subject={inLanguage(pattern).text}
       run={async (action) => {
         const chosen = {
           filter: { ...filter, state: 'failed', pattern },
@@ -69,7 +70,9 @@ export function FailureGroups(props: {
             <li key={pattern}>
               <strong>{atLeast(count, isCut)}</strong>
               <div>
-                <Link to={{ kind: 'runs', state: 'failed', pattern, page: '' }}>{count === 1 ? example : pattern}</Link>
+                <Link to={{ kind: 'runs', state: 'failed', pattern, page: '' }}>
+                  {inLanguage(count === 1 ? example : pattern).text}
+                </Link>
                 <p class="quiet">
                   <Text>{functionNames.join(', ')}</Text>
                   {` · ${t.first} ${time(firstAtMs)} · ${t.last} ${time(lastAtMs)} · `}

@@ -5,7 +5,7 @@ import { DownloadWhole } from '../download-button.tsx'
 import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { duration, number, size, terms, time, words } from '../page-language.ts'
-import { Badge, type Column, Facts, Value } from '../page-elements.tsx'
+import { Badge, type Column, Facts, Value, said } from '../page-elements.tsx'
 import { Details, listInput, memberOr, pathColumn, ResourceList } from './work-parts.tsx'
 
 type DurableObject = ResultOf<'workObjects'>['rows'][number]
@@ -91,7 +91,7 @@ export function ObjectsTab(): JSX.Element {
               of={[
                 ...facts.map((fact) => [fact.title, fact.cell(object)] as const),
                 [terms.version, object.version],
-                [terms.problem, object.problem],
+                [terms.problem, said(object.problem)],
                 [
                   t.running,
                   object.running.map((call) => `${call.operation} (${duration(call.forMs)})`).join(', ') || '–',
@@ -121,7 +121,7 @@ export function ObjectsTab(): JSX.Element {
           pathColumn('objects'),
           ...facts,
           { title: t.waiting, isNumber: true, cell: ({ waiting, guarded }) => number(waiting + guarded) },
-          { title: terms.problem, cell: ({ problem }) => problem },
+          { title: terms.problem, cell: ({ problem }) => said(problem) },
         ]}
         empty={[t.none, "await system.open(Account, '/accounts/ana').deposit(5)"]}
       />

@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import type { OwedUndo } from '../../../services/durable/run-types.ts'
 import { ask, type ResultOf } from '../api.ts'
 import { words } from '../page-language.ts'
-import { type Column, Link, Table, Text } from '../page-elements.tsx'
+import { type Column, Link, Table, Said } from '../page-elements.tsx'
 import { type Action, ActionButton } from './run-action-buttons.tsx'
 import { atLeast, reasonText, runAt, tabAt } from './work-parts.tsx'
 
@@ -108,11 +108,7 @@ export function OwedUndos({ run }: { readonly run: Run }): JSX.Element | undefin
     { title: t.reason, cell: ({ reason }) => t.reasons[reason] },
     {
       title: t.details,
-      cell: ({ message }) => (
-        <span lang="en">
-          <Text>{message}</Text>
-        </span>
-      ),
+      cell: ({ message }) => <Said>{message}</Said>,
     },
     { title: t.actions, cell: (undo) => <div class="tools">{buttons(undo)}</div> },
   ]

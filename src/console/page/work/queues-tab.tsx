@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import { parameter } from '../page-address.ts'
 import { type ResultOf, useQuery } from '../api.ts'
 import { duration, number, terms, words } from '../page-language.ts'
-import { Badge, type Column, Facts, Link } from '../page-elements.tsx'
+import { Badge, type Column, Facts, Link, type Tone, said } from '../page-elements.tsx'
 import { atLeast, Details, listInput, pathColumn, PauseAll, PauseButton, ResourceList, tabAt } from './work-parts.tsx'
 
 type Queue = NonNullable<ResultOf<'workQueue'>>
@@ -12,7 +12,7 @@ const t = words(
   {
     queues: 'Queues',
     active: 'active',
-    noWorkers: 'no workers',
+    damaged: 'damaged',
     ready: 'Ready',
     held: 'Held',
     running: 'Running',
@@ -32,7 +32,7 @@ const t = words(
   {
     queues: 'Colas',
     active: 'activa',
-    noWorkers: 'sin trabajadores',
+    damaged: 'dañada',
     ready: 'Listas',
     held: 'Retenidas',
     running: 'En curso',
@@ -53,13 +53,18 @@ const t = words(
 
 const pauseMs = 2_000
 
+const states: Readonly<Record<Queue['state'], readonly [Tone, string]>> = {
+  damaged: ['bad', t.damaged],
+  paused: ['quiet', terms.paused],
+  'all work paused': ['warning', terms.allPaused],
+  'no workers': ['warning', terms.noWorkers],
+  active: ['good', t.active],
+}
+
 const facts: readonly Column<Queue>[] = [
   {
     title: terms.state,
-    cell: ({ isPaused, hasWorkers }) => {
-      if (isPaused) return <Badge tone="quiet">{terms.paused}</Badge>
-      return hasWorkers ? <Badge tone="good">{t.active}</Badge> : <Badge tone="warning">{t.noWorkers}</Badge>
-    },
+    cell: ({ state }) => <Badge tone={states[state][0]}>{states[state][1]}</Badge>,
   },
   ...(['ready', 'held', 'running', 'waiting', 'failed'] as const).map((state) => ({
     title: t[state],
@@ -91,6 +96,7 @@ export function QueuesTab(): JSX.Element {
             <Facts
               of={[
                 ...facts.map((fact) => [fact.title, fact.cell(queue)] as const),
+                [terms.problem, said([queue.problem, queue.why].filter(Boolean).join(' ') || undefined)],
                 [t.concurrency, queue.concurrency],
                 [t.perGroup, queue.perGroup],
                 [t.keepSlot, queue.keepSlot === true ? t.keep : undefined],

@@ -3,11 +3,11 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Unchanged } from '../../work/many-changes.ts'
 import type { RunAction } from '../../work/run-actions.ts'
-import { adjust, parameter } from '../page-address.ts'
+import { adjust, isCallId, parameter } from '../page-address.ts'
 import { ask, RequestFailed, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { duration, number, terms, time, words } from '../page-language.ts'
-import { Facts, Link, Text } from '../page-elements.tsx'
+import { Facts, Link, Text, Said } from '../page-elements.tsx'
 import { JsonValue } from './coloured-json.tsx'
 import { OwedUndos, OwingChild } from './owed-undo-list.tsx'
 import { ProgramFacts, ProgramState } from './program-facts.tsx'
@@ -24,6 +24,9 @@ const t = {
   ...runWords,
   ...words(
     {
+      absent: 'There is no such run:',
+      absentSays: 'It may have been deleted, or its retention has ended.',
+      dismiss: 'Close',
       cancelling: 'asked to cancel',
       failures: 'Failed attempts',
       on: 'on',
@@ -55,6 +58,9 @@ const t = {
       forceRetrySays: 'The run continues as if its earlier steps still held, even if a cleanup has undone them.',
     },
     {
+      absent: 'No existe esta ejecución:',
+      absentSays: 'Puede que se haya eliminado, o que haya vencido su retención.',
+      dismiss: 'Cerrar',
       cancelling: 'cancelación solicitada',
       failures: 'Intentos fallidos',
       on: 'en',
@@ -98,7 +104,11 @@ export function RunDetails(): JSX.Element {
     step: parameter('step'),
   }
   return (
-    <Details id={key} answer={useQuery('workRun', key === undefined ? undefined : { key, ...choice })} isPath={false}>
+    <Details
+      id={key}
+      answer={useQuery('workRun', key === undefined ? undefined : { key, ...choice })}
+      absent={key !== undefined && isMeant(key) && <NoSuchRun of={key} />}
+    >
       {(run) => (
         <div class="work-run">
           <div class="tools">
@@ -122,23 +132,23 @@ export function RunDetails(): JSX.Element {
             </p>
           )}
           {run.failure !== undefined && (
-            <p class={run.replacedBy === undefined ? 'notice bad' : 'notice'} lang="en">
-              <Text>{run.failure}</Text>
+            <p class={run.replacedBy === undefined ? 'notice bad' : 'notice'}>
+              <Said>{run.failure}</Said>
             </p>
           )}
           {run.pause !== undefined && (
-            <p class="notice" lang="en">
-              <Text>{run.pause}</Text>
+            <p class="notice">
+              <Said>{run.pause}</Said>
             </p>
           )}
           {run.problem !== undefined && (
-            <p class="notice warning" lang="en">
-              <Text>{run.problem}</Text>
+            <p class="notice warning">
+              <Said>{run.problem}</Said>
             </p>
           )}
           {run.warning !== undefined && (
-            <p class="notice warning" lang="en">
-              <Text>{run.warning}</Text>
+            <p class="notice warning">
+              <Said>{run.warning}</Said>
             </p>
           )}
           {run.retrying !== undefined && (
@@ -155,6 +165,23 @@ export function RunDetails(): JSX.Element {
         </div>
       )}
     </Details>
+  )
+}
+
+/** Without the tab in the address, the search answers. A path or the id of a call was selected in another view. */
+function isMeant(id: string): boolean {
+  return parameter('kind') === 'runs' && !id.startsWith('/') && !isCallId(id)
+}
+
+function NoSuchRun({ of }: { readonly of: string }): JSX.Element {
+  return (
+    <p class="notice warning" role="status">
+      {t.absent}{' '}
+      <strong>
+        <Text>{of}</Text>
+      </strong>
+      . {t.absentSays} <Link to={{ id: '' }}>{t.dismiss}</Link>
+    </p>
   )
 }
 

@@ -6,7 +6,18 @@ import type { RunFilter } from '../../work/run-matches.ts'
 import { addressOf, adjust, parameter } from '../page-address.ts'
 import { ask, type ResultOf, useQuery, useSteady } from '../api.ts'
 import { duration, number, terms, time, words } from '../page-language.ts'
-import { Answered, Badge, Button, type Column, Facts, Link, MemberLink, Text, visible } from '../page-elements.tsx'
+import {
+  Answered,
+  Badge,
+  Button,
+  type Column,
+  Facts,
+  Link,
+  MemberLink,
+  Text,
+  visible,
+  Said,
+} from '../page-elements.tsx'
 import { FailureGroups } from './failure-group-list.tsx'
 import { excludedFrom, type Exclusion, IncludeChoice, includedIn, LeftOut } from './left-out.tsx'
 import { owedText, OwingNotice } from './owed-undo-list.tsx'
@@ -409,9 +420,10 @@ function ChangeAll({ filter, runs }: { readonly filter: RunFilter; readonly runs
   )
 }
 
-function noteOf(run: Run): string {
+function noteOf(run: Run): JSX.Element {
   const trouble = run.problem ?? run.pause ?? owedText(run.owedUndos) ?? run.failure
-  return run.program === undefined ? (trouble ?? waitText(run)) : programNote(run.program, trouble)
+  if (run.program !== undefined) return <Text>{programNote(run.program, trouble)}</Text>
+  return trouble === undefined ? <Text>{waitText(run)}</Text> : <Said>{trouble}</Said>
 }
 
 function columnsAt(nowMs: number, ticks: Ticks): readonly Column<Run>[] {
@@ -459,11 +471,9 @@ function columnsAt(nowMs: number, ticks: Ticks): readonly Column<Run>[] {
       title: t.note,
       cell: (run) => (
         <span class="work-note">
-          {run.replacedBy === undefined || run.owedUndos !== undefined ? (
-            <Text>{noteOf(run)}</Text>
-          ) : (
-            [`${t.replacedBy} `, <Link to={runAt(run.replacedBy)}>{run.replacedBy}</Link>]
-          )}
+          {run.replacedBy === undefined || run.owedUndos !== undefined
+            ? noteOf(run)
+            : [`${t.replacedBy} `, <Link to={runAt(run.replacedBy)}>{run.replacedBy}</Link>]}
         </span>
       ),
     },

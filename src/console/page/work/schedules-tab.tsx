@@ -4,7 +4,8 @@ import { parameter } from '../page-address.ts'
 import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { terms, time, words } from '../page-language.ts'
-import { Badge, type Column, Facts, Link, Text } from '../page-elements.tsx'
+import { Badge, type Column, Facts, Link, Text, said } from '../page-elements.tsx'
+import { timingText } from '../spanish-sentences.ts'
 import { Details, listInput, pathColumn, PauseAll, PauseButton, ResourceList, tabAt } from './work-parts.tsx'
 
 type Schedule = NonNullable<ResultOf<'workSchedule'>>
@@ -23,6 +24,8 @@ const t = words(
     pattern: 'Pattern',
     missed: 'Missed instants',
     last: 'Last',
+    byHand: '(by hand)',
+    lastExtra: 'Last run by hand',
     next: 'Next',
     runs: 'Show its runs',
     runNow: 'Run now',
@@ -44,6 +47,8 @@ const t = words(
     pattern: 'Patrón',
     missed: 'Instantes perdidos',
     last: 'Última vez',
+    byHand: '(a mano)',
+    lastExtra: 'Última ejecución a mano',
     next: 'Próxima vez',
     runs: 'Ver sus ejecuciones',
     runNow: 'Ejecutar ahora',
@@ -57,7 +62,9 @@ const t = words(
 const facts: readonly Column<Schedule>[] = [
   {
     title: terms.state,
-    cell: ({ isPaused, hasEnded, problem }) => {
+    cell: ({ isPaused, hasEnded, problem, pause, lacksWorker }) => {
+      if (pause !== undefined) return <Badge tone="warning">{terms.allPaused}</Badge>
+      if (lacksWorker === true && !isPaused && hasEnded !== true) return <Badge tone="warning">{terms.noWorkers}</Badge>
       if (problem !== undefined) return <Badge tone="warning">{t.attention}</Badge>
       if (hasEnded === true) return <Badge tone="quiet">{t.ended}</Badge>
       return isPaused ? <Badge tone="quiet">{terms.paused}</Badge> : <Badge tone="good">{t.active}</Badge>
@@ -68,7 +75,7 @@ const facts: readonly Column<Schedule>[] = [
     cell: ({ pattern, timeZone }) => (
       <>
         <code class="work-line">
-          <Text>{pattern}</Text>
+          <Text>{pattern.startsWith('every ') ? timingText(pattern) : pattern}</Text>
         </code>{' '}
         <span class="quiet">{timeZone}</span>
       </>
@@ -77,8 +84,15 @@ const facts: readonly Column<Schedule>[] = [
   { title: terms.function, cell: ({ functionName }) => functionName },
   {
     title: t.last,
-    cell: ({ lastAtMs, lastRun }) =>
-      lastAtMs === undefined ? '–' : <Link to={tabAt('runs', { id: lastRun })}>{time(lastAtMs)}</Link>,
+    cell: ({ lastAtMs = 0, lastRun, lastExtraAtMs = 0, lastExtraRun }) => {
+      if (lastExtraAtMs > lastAtMs)
+        return (
+          <>
+            {runLink(lastExtraRun, lastExtraAtMs)} <span class="quiet">{t.byHand}</span>
+          </>
+        )
+      return runLink(lastRun, lastAtMs) ?? '–'
+    },
   },
   { title: t.next, cell: ({ nextAtMs }) => (nextAtMs === undefined ? '–' : time(nextAtMs)) },
 ]
@@ -98,15 +112,15 @@ export function SchedulesTab(): JSX.Element {
             <Facts
               of={[
                 ...facts.map((fact) => [fact.title, fact.cell(schedule)] as const),
-                [t.fires, <span lang="en">{schedule.inWords}</span>],
+                [t.fires, timingText(schedule.inWords)],
+                [t.lastExtra, runLink(schedule.lastExtraRun, schedule.lastExtraAtMs)],
                 [t.upcoming, schedule.upcomingAtMs.map((atMs) => time(atMs)).join(' · ') || '–'],
                 [terms.module, schedule.module],
                 [t.missed, <code>{schedule.missed}</code>],
                 [t.overlap, <code>{schedule.overlap}</code>],
                 [t.backlog, String(schedule.backlog)],
                 [t.skipped, String(schedule.skipped)],
-                [terms.paused, schedule.pause],
-                [terms.problem, schedule.problem],
+                [terms.problem, said([schedule.pause, schedule.problem].filter(Boolean).join(' ') || undefined)],
               ]}
             />
           </>
@@ -135,6 +149,10 @@ export function SchedulesTab(): JSX.Element {
       </ResourceList>
     </>
   )
+}
+
+function runLink(key: string | undefined, atMs = 0): JSX.Element | undefined {
+  return key === undefined ? undefined : <Link to={tabAt('runs', { id: key })}>{time(atMs)}</Link>
 }
 
 function Changes({ of }: { readonly of: Schedule }): JSX.Element {

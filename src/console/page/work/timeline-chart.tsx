@@ -33,6 +33,9 @@ const t = words(
     runAttempts: 'Failed attempts of the run',
     running: 'Running now',
     unrecorded: 'A step gets its row when its first attempt has ended.',
+    interrupted: 'Interrupted',
+    interruptedSays:
+      'The execution was cut off here, as by a crash or a forced end. A step that was running has left no record, and may have had its effect.',
     movedFrom: 'moved from',
     until: 'until',
     on: 'on',
@@ -59,6 +62,9 @@ const t = words(
     runAttempts: 'Intentos fallidos de la ejecución',
     running: 'En curso ahora',
     unrecorded: 'Un paso tiene su fila cuando termina su primer intento.',
+    interrupted: 'Interrumpida',
+    interruptedSays:
+      'La ejecución se cortó aquí, por ejemplo por una caída o un final forzado. Un paso que estuviera en curso no dejó registro, y pudo surtir efecto.',
     movedFrom: 'antes en',
     until: 'hasta',
     on: 'en',
@@ -90,19 +96,31 @@ export function Timeline({ run }: { readonly run: Run }): JSX.Element {
   const runningSpans = isLast && run.state === 'running' ? [runningSpanOf(run)] : []
   const frame = frameOf(run, [...runSpans, ...runningSpans, ...steps.rows.flatMap(({ spans }) => spans)], isLast)
   const rows = steps.rows.toSorted((left, right) => beginMsOf(left.spans) - beginMsOf(right.spans))
+  const cut = interruptedSpanOf(run)
+  // The row stands before the first step that has ended after the interruption.
+  const isBefore = ({ spans }: Step): boolean =>
+    cut === undefined || spans.every(({ toMs = Infinity }) => toMs <= cut.fromMs)
+  const isCutShown = cut !== undefined && cut.fromMs >= frame.whole.fromMs && (isLast || cut.fromMs <= frame.whole.toMs)
+  const rowsOf = (some: readonly Step[]): JSX.Element[] =>
+    some.map((step) => <StepRow key={step.tag} {...{ step, frame }} />)
+  const laterAt = rows.findLastIndex(isBefore) + 1
   return (
     <>
       <h3>{t.timeline}</h3>
       {(counts.all >= filteredStepsMin || steps.total < counts.all) && <StepFilter failedCount={counts.failed} />}
-      {rows.length + runSpans.length + runningSpans.length === 0 ? (
+      {rows.length + runSpans.length + runningSpans.length === 0 && !isCutShown ? (
         <p class="quiet">{counts.all === 0 ? t.noSteps : t.noMatch}</p>
       ) : (
         <div class="timeline">
           <Axis frame={frame} />
           <ol aria-label={t.steps}>
-            {rows.map((step) => (
-              <StepRow key={step.tag} {...{ step, frame }} />
-            ))}
+            {rowsOf(rows.slice(0, laterAt))}
+            {isCutShown && (
+              <Row frame={frame} spans={[cut]} name={<Badge tone="warning">{t.interrupted}</Badge>} isUntimed>
+                <p class="timeline-notes quiet">{t.interruptedSays}</p>
+              </Row>
+            )}
+            {rowsOf(rows.slice(laterAt))}
             {runSpans.length > 0 && (
               <Row frame={frame} spans={runSpans} name={<Badge tone="bad">{t.runAttempts}</Badge>}>
                 <Errors spans={runSpans} />
@@ -195,9 +213,11 @@ function Row(props: {
   readonly name: ComponentChildren
   readonly spans: readonly Span[]
   readonly member?: string | undefined
+  /** Its spans are only the time in which it has happened. */
+  readonly isUntimed?: boolean
   readonly children: ComponentChildren
 }): JSX.Element {
-  const { frame, spans, member } = props
+  const { frame, spans, member, isUntimed = false } = props
   const { scale, endMs, run, whole } = frame
   const styleOf = ({ fromMs, toMs }: Stretch): { left: string; width: string } => {
     const left = scale.placeOf(fromMs)
@@ -219,11 +239,15 @@ function Row(props: {
               key={at}
               class={`bar ${span.kind} ${span.state}`}
               style={styleOf({ fromMs: span.fromMs, toMs: span.toMs ?? endMs })}
-              title={visible([titleOf(span), tookText([span], endMs), span.error].filter(Boolean).join(' · '))}
+              title={
+                isUntimed
+                  ? undefined
+                  : visible([titleOf(span), tookText([span], endMs), span.error].filter(Boolean).join(' · '))
+              }
             />
           ))}
         </div>
-        <span class="timeline-took">{tookText(spans, endMs)}</span>
+        <span class="timeline-took">{!isUntimed && tookText(spans, endMs)}</span>
         <span class="timeline-member">{member !== undefined && <MemberLink name={member} />}</span>
       </div>
       {props.children}
@@ -361,6 +385,12 @@ function runningSpanOf({ startedAtMs, last, orders, failedAttempts, steps, nowMs
   ]
   const fromMs = Math.max(startedAtMs, ...times.filter((atMs): atMs is number => atMs !== undefined && atMs <= nowMs))
   return { kind: 'attempt', state: 'pending', fromMs, toMs: undefined, error: undefined }
+}
+
+function interruptedSpanOf({ interruption, startedAtMs, endedAtMs }: Run): Span | undefined {
+  if (interruption === undefined) return undefined
+  const { fromMs = startedAtMs, toMs = endedAtMs ?? fromMs } = interruption
+  return { kind: 'attempt', state: 'cancelled', fromMs, toMs: Math.max(fromMs, toMs), error: undefined }
 }
 
 function ordersWithin({ orders }: Run, { fromMs, toMs }: Stretch): Run['orders'] {

@@ -4,7 +4,7 @@ import { parameter } from '../page-address.ts'
 import { ask, type InputOf, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { counted, duration, number, terms, time, words } from '../page-language.ts'
-import { Badge, type Column, Facts, Table, Value } from '../page-elements.tsx'
+import { Badge, type Column, Facts, Table, Value, said } from '../page-elements.tsx'
 import { countColumn, Details, listInput, pathColumn, ResourceList } from './work-parts.tsx'
 
 type Topic = NonNullable<ResultOf<'workTopic'>>
@@ -151,13 +151,20 @@ function subscriptionColumns({ id, path }: Topic): readonly Column<Topic['subscr
     { title: t.subscription, cell: ({ name }) => name },
     {
       title: terms.state,
-      cell: ({ isPaused }) => <Badge tone={isPaused ? 'quiet' : 'good'}>{isPaused ? terms.paused : t.active}</Badge>,
+      cell: ({ isPaused, pause }) => {
+        if (isPaused) return <Badge tone="quiet">{terms.paused}</Badge>
+        return pause === undefined ? (
+          <Badge tone="good">{t.active}</Badge>
+        ) : (
+          <Badge tone="warning">{terms.allPaused}</Badge>
+        )
+      },
     },
     countColumn('waiting', t.waiting),
     countColumn('running', t.running),
     failedColumn,
     countColumn('expired', t.expired),
-    { title: t.problem, cell: ({ problem, pause }) => problem ?? pause },
+    { title: t.problem, cell: ({ problem, pause }) => said(problem ?? pause) },
     {
       title: terms.actions,
       cell: ({ name, isPaused, failed }) => (

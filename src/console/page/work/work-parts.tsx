@@ -304,14 +304,15 @@ export function Pager(props: {
   )
 }
 
-/** The card of what is selected. An id that means nothing in this tab shows nothing, unless it is a path. */
+/** The card of what is selected. An id that means nothing in this tab shows nothing, unless it is a path or `absent` is given. */
 export function Details<Result>(props: {
   readonly id: string | undefined
   readonly answer: Answer<Result | null>
-  readonly isPath?: boolean
+  /** Says that the id names nothing, where it need not be a path. */
+  readonly absent?: ComponentChildren
   children(result: Result): ComponentChildren
 }): JSX.Element | undefined {
-  const { id, isPath = true } = props
+  const { id, absent } = props
   const { result, failure } = useSteady(props.answer, id)
   const heading = useRef<HTMLHeadingElement>(null)
   const isShown = result !== undefined && result !== null
@@ -320,7 +321,8 @@ export function Details<Result>(props: {
     if (isShown && document.activeElement?.matches('main input') !== true) heading.current?.focus()
   }, [id, isShown])
   if (id === undefined) return undefined
-  if (result === null && isPath && id.startsWith('/'))
+  if (result === null && absent !== undefined) return <>{absent}</>
+  if (result === null && id.startsWith('/'))
     return (
       <p class="quiet">
         {t.unnamed} <Text>{id}</Text>

@@ -691,7 +691,7 @@ export class LiveSteps {
     }
     const { token, timeoutMs = Infinity, schemas } = request
     if (token !== undefined && token.runKey !== this.#key) {
-      const message = `The token of ${labelOf(step.identity)} belongs to the run "${token.runKey}". A run can wait only for its own tokens, so fork it at the step that creates the token.`
+      const message = `The token of ${labelOf(step.identity)} belongs to the run ${JSON.stringify(token.runKey)}. A run can wait only for its own tokens, so fork it at the step that creates the token.`
       return this.#fail(step, new CardumenError('option-invalid', message))
     }
     this.#beginReceive(step, request, nowMs)

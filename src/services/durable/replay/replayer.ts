@@ -1070,7 +1070,7 @@ export class Replayer {
     if (this.#isStopping()) return this.#awaitStop()
     if (this.#call.phase.kind === 'abandoning') return this.#leaveOnceStopped()
     if (this.#writer.recordCount >= entriesMax && !this.#call.isLeft) {
-      const message = `The run "${this.#history.key}" has reached ${entriesMax} records: continue it with step.continueAs.`
+      const message = `The run ${JSON.stringify(this.#history.key)} has reached ${entriesMax} records: continue it with step.continueAs.`
       return this.#end(failedEndOf(this.#situation, new CardumenError('too-large', message, { executed: 'yes' })))
     }
     if (this.#residency.mustLeaveThread()) return this.#executeAgain()
@@ -1247,7 +1247,7 @@ export class Replayer {
 
   /** Unlike a failure, this undoes nothing, and the run goes on once its code has the class. */
   #stopForClass(doubt: string): void {
-    const message = `The run "${this.#history.key}" ${doubt}`
+    const message = `The run ${JSON.stringify(this.#history.key)} ${doubt}`
     if (this.#thread.standIns === undefined) this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
     else this.#thread.standIns.onEnd({ kind: 'stopped', entries: [], message })
   }
@@ -1292,5 +1292,7 @@ function changesEarlierStep(entry: Entry): boolean {
 }
 
 function endOf(key: string): CardumenError {
-  return new CardumenError('cancelled', `The run "${key}" has ended, or continues elsewhere.`, { executed: 'unknown' })
+  return new CardumenError('cancelled', `The run ${JSON.stringify(key)} has ended, or continues elsewhere.`, {
+    executed: 'unknown',
+  })
 }

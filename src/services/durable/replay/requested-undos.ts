@@ -85,10 +85,10 @@ export class RequestedUndos {
     const undos = open.filter(({ id }) => requested.has(id))
     if (undos.length > 0) return missingUndoText(key, undos)
     if (skips.requested === undefined) return undefined
-    return `The run "${key}" owes the skipped ${labelOf(identityOf(skips.requested.id))}, which its code does not ask for.`
+    return `The run ${JSON.stringify(key)} owes the skipped ${labelOf(identityOf(skips.requested.id))}, which its code does not ask for.`
   }
 }
 
 export function missingUndoText(key: string, undos: UndoLedger['open']): string {
-  return `The run "${key}" owes the undo of ${listOf(undos.map(({ step }) => labelOf(step)))}, which its code does not offer.`
+  return `The run ${JSON.stringify(key)} owes the undo of ${listOf(undos.map(({ step }) => labelOf(step)))}, which its code does not offer.`
 }

@@ -82,7 +82,7 @@ export function mismatchText(
     doubt === undefined
       ? ' Its code has changed, or does not ask for the same steps each time.'
       : ' Restore the code, or put the change behind step.patched.'
-  return `The run "${key}" has recorded ${labelOf(step)}, but ${fact}.${code === 'same' ? '' : advice}`
+  return `The run ${JSON.stringify(key)} has recorded ${labelOf(step)}, but ${fact}.${code === 'same' ? '' : advice}`
 }
 
 function latestActOf({ returned, pending }: FunctionCall, errors: StepErrors): string {
@@ -93,7 +93,7 @@ function latestActOf({ returned, pending }: FunctionCall, errors: StepErrors): s
 }
 
 export function stricterSchemaText(key: string, refusal: Error): string {
-  return `The run "${key}" began under another schema. ${refusal.message} Let the schema accept it, and retry the run.`
+  return `The run ${JSON.stringify(key)} began under another schema. ${refusal.message} Let the schema accept it, and retry the run.`
 }
 
 export function divergenceOf(problem: string): CardumenError {
@@ -117,7 +117,7 @@ export function failureOf(
   nowMs: number,
 ): { value: Uint8Array; mayRepeat?: boolean; pauseMs?: number; isPostponed?: true } & RetryVerdict {
   const { error, record, explanation, step } = thrown
-  const message = `The run "${key}" failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${explanation}`
+  const message = `The run ${JSON.stringify(key)} failed${step === undefined ? '' : ` at ${labelOf(step)}`}: ${explanation}`
   const cure = areCleanupsDeclared
     ? 'To keep its attempts, give them to its steps, or replace step.cleanup by the option undo of a step.'
     : "If those steps undo nothing, give its work the option cleanups: 'declared'."

@@ -45,7 +45,7 @@ export class RunValues {
 
   /** A run's result must be plain data, since its readers may not have the work's classes. */
   ofRun(result: unknown, key: string): StoredResult {
-    return this.#store(result, () => `The result of the run "${key}"`, 'yes', false)
+    return this.#store(result, () => `The result of the run ${JSON.stringify(key)}`, 'yes', false)
   }
 
   ofStep(result: unknown, subject: () => string, executed: Executed): StoredResult {

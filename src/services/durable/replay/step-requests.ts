@@ -313,7 +313,7 @@ export function callNumberOf(id: string): number {
 
 /** Names a step in a message. */
 export function labelOf({ type, name, occurrence }: StepIdentity): string {
-  return `${type === 'step' ? type : `step.${type}`} "${name}"${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}`
+  return `${type === 'step' ? type : `step.${type}`} ${JSON.stringify(name)}${occurrence === 0 ? '' : ` (number ${occurrence + 1})`}`
 }
 
 export function listOf(labels: readonly string[], separator = ', '): string {

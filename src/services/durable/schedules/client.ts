@@ -373,16 +373,18 @@ export class ScheduleClient implements Schedules {
     let atMs: number | undefined
     return this.#request(target, 'runNow', options, async ({ id }, guard) => {
       atMs ??= member.clock.wallMs()
-      const row = existing((await readSchedule(member.engine, id)).row)
-      const key = row.runPrefix + suffix
       for (;;) {
+        const stored = await readSchedule(member.engine, id)
+        const row = existing(stored.row)
+        const key = row.runPrefix + suffix
+        const noted = replacementOf(stored, { ...row, lastExtra: { atMs, key } })
         const { template, check } = await declaredOf(durable.starts, row)
         const overlap = await overlapOf(member, { ...row, template })
         const policy = { id, overlap: overlap === 'skip' ? 'queue' : overlap, lastRun: lastRunOf(row) } as const
         const { change } = await admit(this.#parts, policy, [
           { key, template: templateAt(template, atMs), startId: suffix },
         ])
-        if ((await guard.transact(together(check, change))).succeeded) return durable.get(key)
+        if ((await guard.transact(together(check, change, noted))).succeeded) return durable.get(key)
         durable.starts.declarations.distrust(check.conditions)
       }
     })
@@ -393,8 +395,15 @@ export class ScheduleClient implements Schedules {
     const { member, durable } = this.#parts
     const { path, pattern, timeZone, missed, runPrefix, nextAtMs, lastAtMs, skipped, endAtMs } = row
     const { module, functionName } = row.template
-    const { overlap, backlog, currentRun, problems } = await conditionOf(member, durable.starts, row.id, row, previews)
-    const problem = [await durable.problemOfModule(module), ...problems.values()].filter(Boolean).join(' ')
+    const { overlap, backlog, currentRun, problems, queue } = await conditionOf(
+      member,
+      durable.starts,
+      row.id,
+      row,
+      previews,
+    )
+    const lack = await durable.problemOfModule(module, queue)
+    const problem = [lack, ...problems.values()].filter(Boolean).join(' ')
     const lastRun = lastRunOf(row)
     return {
       path,
@@ -418,6 +427,8 @@ export class ScheduleClient implements Schedules {
       skipped: skipped?.count ?? 0,
       ...(skipped !== undefined && { lastSkippedAtMs: skipped.lastAtMs }),
       ...(lastAtMs !== undefined && lastRun !== undefined && { lastAtMs, lastRun }),
+      ...(row.lastExtra && { lastExtraAtMs: row.lastExtra.atMs, lastExtraRun: row.lastExtra.key }),
+      ...(lack !== undefined && { lacksWorker: true }),
       ...(problem !== '' && { problem }),
       ...(Number.isFinite(nextAtMs) && isWorkPaused(member) && { pause: pauseTextOf(member) }),
     }

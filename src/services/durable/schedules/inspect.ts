@@ -35,6 +35,8 @@ export interface ScheduleCondition {
   readonly overlap: Overlap
   readonly backlog: number
   readonly currentRun: string | undefined
+  /** The id of the queue that its next run would join. */
+  readonly queue?: string | undefined
   /** Sentences for people, by their cause. */
   readonly problems: ReadonlyMap<string, string>
 }
@@ -110,7 +112,7 @@ async function readCondition({ engine, clock }: Member, id: string, row: Schedul
       ? undefined
       : ambiguityIn({ pattern: row.writtenPattern ?? row.pattern, timeZone: row.timeZone })
   if (ambiguity !== undefined) problems.set('ambiguity', `${ambiguity} Until then, it fires as it always has.`)
-  return { overlap, backlog, currentRun: current?.key, problems }
+  return { overlap, backlog, currentRun: current?.key, queue: job?.queue, problems }
 }
 
 /** For each of the module's schedules that is due, since when. The earliest is first. */

@@ -132,6 +132,11 @@ export interface ScheduleDescription {
   /** The last instant that got a run, and the key of that run. */
   readonly lastAtMs?: number
   readonly lastRun?: string
+  /** The time of the latest `runNow`, and the key of its run. */
+  readonly lastExtraAtMs?: number
+  readonly lastExtraRun?: string
+  /** Set if no live member would execute its runs. `problem` then says which work lacks one. */
+  readonly lacksWorker?: true
   /** The keys of all its runs begin with this; see `system.runs.list`. */
   readonly runPrefix: string
   /** Why it cannot start runs, falls behind or may fire at unintended times, as text for people. */

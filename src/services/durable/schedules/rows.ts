@@ -72,6 +72,8 @@ export interface ScheduleRow {
   readonly zoneOffset?: ZoneOffset | undefined
   /** The last instant that got a run. */
   readonly lastAtMs: number | undefined
+  /** The latest run that `runNow` has started. Unset in older rows. */
+  readonly lastExtra?: { readonly atMs: number; readonly key: string } | undefined
   /** The instants that have had no run, because they were missed or because of `overlap: 'skip'`. */
   readonly skipped?: { readonly count: number; readonly lastAtMs: number } | undefined
   /** The problem that kept an instant from getting its run. It applies only while that instant is the next. */
@@ -100,7 +102,7 @@ export interface ScheduleTime {
 /** The fields that `system.schedule` gives. */
 export type ScheduleDeclaration = Omit<
   ScheduleRow,
-  'runs' | 'repeats' | 'nextAtMs' | 'zoneOffset' | 'lastAtMs' | 'skipped' | 'trouble'
+  'runs' | 'repeats' | 'nextAtMs' | 'zoneOffset' | 'lastAtMs' | 'lastExtra' | 'skipped' | 'trouble'
 > & {
   readonly runsMax?: number | undefined
 }
@@ -217,6 +219,7 @@ export function redeclared(
     nextAtMs,
     zoneOffset: keepsTime ? row.zoneOffset : zoneOffsetOf(calendar, nextAtMs ?? Infinity),
     lastAtMs: row?.lastAtMs,
+    ...(row?.lastExtra && { lastExtra: row.lastExtra }),
     skipped: row?.skipped,
   }
 }

@@ -22,7 +22,6 @@ import type { ClaimRun, RunChange } from '../state/run-transactions.ts'
 import { versionRouteOf } from '../state/run-facts.ts'
 import { WorkerService } from './interface.ts'
 import { type EndedState, isUntouched, type RunRow, type RunSpec } from '../state/rows.ts'
-import { readAllWorkedOff } from './worked-off.ts'
 import type { ReleaseOrder } from './release-order.ts'
 import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeAmong } from '../decide/routing.ts'
 
@@ -101,12 +100,6 @@ type RoutedRun = Pick<
 
 export function workerKeyOf(address: Address): string {
   return workerPrefix + address
-}
-
-/** Whether some worker is alive, or comes on demand. */
-export async function hasAnyWorker({ engine, clock }: Pick<Member, 'engine' | 'clock'>): Promise<boolean> {
-  if ((await engine.list(workerPrefix, { entriesMax: 1 })).entries.length > 0) return true
-  return (await readAllWorkedOff(engine, clock.wallMs())).size > 0
 }
 
 /** A live worker that takes the module's jobs from the queue. */

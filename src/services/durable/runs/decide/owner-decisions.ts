@@ -181,6 +181,20 @@ function tokenChangeOf(entry: StoredEntry): { readonly id: string; readonly kind
   return id === undefined ? undefined : { id, kind: 'open' }
 }
 
+/** A job without steps has no entry that would name its member. Returns `fields` itself if the row names it already. */
+export function withExecutor(
+  fields: ReleaseFields,
+  { recorded }: RunRow,
+  member: string,
+  nowMs: number,
+): ReleaseFields {
+  if (recorded?.members.at(-1) === member) return fields
+  return {
+    ...fields,
+    recorded: { atMs: recorded?.atMs ?? nowMs, members: withLatest(recorded?.members ?? [], member) },
+  }
+}
+
 function withLatest(members: readonly string[], latest: string | undefined): readonly string[] {
   if (latest === undefined || members.at(-1) === latest) return members
   return [...members.filter((member) => member !== latest), latest].slice(-recordersMax)

@@ -54,6 +54,7 @@ import {
 import { awaitedChildren, cancellationOfChild, reportToParent, startOfChild } from '../create/children.ts'
 import {
   afterExecution,
+  withExecutor,
   appended,
   arrivalOf,
   cancelsChildren,
@@ -377,7 +378,9 @@ export class RunRecord {
    * @param isWithoutCode - the owner ends the run, since no code can.
    */
   settle(end: Outcome | Suspension, isWithoutCode = false): Promise<boolean> {
-    const { entries, fields } = afterExecution(this.key, this.#row, end, this.isCancelAsked, this.nowMs)
+    const { entries, fields: decided } = afterExecution(this.key, this.#row, end, this.isCancelAsked, this.nowMs)
+    const isUnrecorded = entries.length === 0 && end.kind !== 'suspended' && !isWithoutCode
+    const fields = isUnrecorded ? withExecutor(decided, this.#row, this.context.member.id, this.nowMs) : decided
     const { state } = fields
     if (state.kind === 'ready') return this.write(entries, { ...fields, state: interruptedState(this.#row) })
     if (end.kind === 'suspended' && end.isBackingOff !== true) return this.#writeWithUndos(entries, fields, false)
@@ -722,7 +725,7 @@ export class RunRecord {
   }
 
   #lost(executed: Executed): CardumenError {
-    const message = `This member no longer owns the run "${this.key}"; another may have taken over.`
+    const message = `This member no longer owns the run ${JSON.stringify(this.key)}; another may have taken over.`
     return new CardumenError('lease-lost', message, { executed })
   }
 

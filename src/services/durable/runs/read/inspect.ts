@@ -45,7 +45,7 @@ import {
   unknownRun,
   unlessUnreadable,
 } from '../state/rows.ts'
-import { type Criteria, criteriaOf, readVerdict, type Verdict } from './run-filter.ts'
+import { type Criteria, criteriaOf, membersOf, readVerdict, type Verdict } from './run-filter.ts'
 import { pagesOfRuns } from './run-pages.ts'
 import { Pauses } from './pauses.ts'
 import { queueFieldOf } from './queue-of-run.ts'
@@ -89,7 +89,7 @@ export {
   runsOfModule,
 } from '../code/module-moves.ts'
 import { failureOf } from '../state/run-facts.ts'
-export { countRuns, failedRuns, failingRuns, type RunCounts, stuckRuns, totalOf } from './run-survey.ts'
+export { countRuns, failedRuns, failingRuns, lastEndMsOf, type RunCounts, stuckRuns, totalOf } from './run-survey.ts'
 export { allOwedUndos } from '../undos/owed-undos.ts'
 export { findRunDeadlocks, type RunCycle, type RunDeadlocks } from './deadlocks.ts'
 export { Pauses }
@@ -354,7 +354,7 @@ export async function listedRunOf(
   const { state, module, job, parent, pin } = run.row
   const owner = state.kind === 'running' ? state.owner : undefined
   const cause = storedProblemOf(run.row) ?? owner
-  const members = [...recordersOf(run.row), ...(owner === undefined ? [] : [memberOf(owner)])]
+  const members = membersOf(run.row)
   const isPausing = await mayRunNow(engine, run)
   const retrying = isPausing ? await retryingOf(engine, run) : undefined
   return {
@@ -374,11 +374,6 @@ export async function listedRunOf(
   }
 }
 
-/** A converted run names its members only in its journal. */
-function recordersOf({ recorded, tail }: RunRow): readonly string[] {
-  return recorded?.members ?? tail.flatMap(({ member }) => member ?? [])
-}
-
 /** Undefined if there is no such run. `recorder` is the member that recorded its last step. */
 export async function progressOf(
   engine: Engine,
@@ -388,7 +383,7 @@ export async function progressOf(
   if (row === undefined) return undefined
   const { state } = row
   const owner = state.kind === 'running' ? state.owner : undefined
-  return { owner, recorder: recordersOf(row).at(-1), isEnded: hasEnded(state) }
+  return { owner, recorder: membersOf(row).at(owner === undefined ? -1 : -2), isEnded: hasEnded(state) }
 }
 
 const moduleRow = objectOf({ digest: text(keyBytesMax), host: optional(text(keyBytesMax)) })

@@ -4,6 +4,7 @@ import { CardumenError, invalidOption } from '../../../../base/cardumen-error.ts
 import { excerptOf } from '../../../../base/excerpt.ts'
 import { decode } from '../../../../base/codec/codec.ts'
 import { HiddenFields } from '../../../../base/hidden-fields.ts'
+import { memberOf } from '../../../../base/identifiers.ts'
 import { redacted } from '../../../../base/safe-text.ts'
 import { attempt } from '../../../../base/thrown.ts'
 import { entriesOf } from '../../../../kernel/engine-rows.ts'
@@ -27,6 +28,8 @@ const usuallyHidden = new HiddenFields()
 export interface Criteria extends Omit<RunFilter, 'queue' | 'redact'> {
   readonly queueId?: string | undefined
   readonly isUnfinished?: boolean
+  /** The name of one of the last members that have worked on the run. */
+  readonly member?: string | undefined
   readonly hidden?: HiddenFields
 }
 
@@ -68,8 +71,8 @@ export function selectorOf(criteria: Criteria): RunSelector | undefined {
 }
 
 /** Whether the runs of `selectorOf` all match, so that the store can count them. */
-export function isCountable({ functionName, release, error, awaits, text, owesUndos }: Criteria): boolean {
-  return functionName !== '' && owesUndos !== false && (release ?? error ?? awaits ?? text) === undefined
+export function isCountable({ functionName, release, error, awaits, text, owesUndos, member }: Criteria): boolean {
+  return functionName !== '' && owesUndos !== false && (release ?? error ?? awaits ?? text ?? member) === undefined
 }
 
 function mayMatchIn(stored: RunState, { state, functionName, isUnfinished, awaits, error }: Criteria): boolean {
@@ -148,19 +151,26 @@ export function matches(criteria: Criteria, key: string, row: RunRow | undefined
   if (criteria.owesUndos === (row?.owedUndos === undefined)) return false
   if (row === undefined)
     return (
-      (tag ?? queueId ?? release ?? error ?? awaits ?? criteria.sinceMs ?? criteria.untilMs) === undefined &&
-      contains(key, text ?? '')
+      (tag ?? queueId ?? release ?? error ?? awaits ?? criteria.member ?? criteria.sinceMs ?? criteria.untilMs) ===
+        undefined && contains(key, text ?? '')
     )
   return (
     !(criteria.isUnfinished === true && hasEnded(row.state)) &&
     isInPeriod(criteria, timeOf(row)) &&
     (tag === undefined || row.tags?.includes(tag) === true) &&
     (queueId === undefined || queueOf(row) === queueId) &&
+    (criteria.member === undefined || membersOf(row).includes(criteria.member)) &&
     (release === undefined || hasRelease(row, release)) &&
     (awaits === undefined || (row.state.kind === 'waiting' && row.state.messages?.includes(awaits) === true)) &&
     (error === undefined || contains(hidden.inText(errorTextOf(row, journal)), error)) &&
     (text === undefined || hasText(key, row, text, hidden))
   )
+}
+
+/** The last members that have worked on the run, in order. A converted run names them only in its journal. */
+export function membersOf({ recorded, tail, state }: RunRow): readonly string[] {
+  const members = recorded?.members ?? tail.flatMap(({ member }) => member ?? [])
+  return state.kind === 'running' ? [...members, memberOf(state.owner)] : members
 }
 
 function hasRelease({ pin, versions }: RunRow, release: string): boolean {

@@ -42,6 +42,7 @@ export interface ProblemRuns {
   readonly functionName: string
   readonly count: number
   readonly isCut: boolean
+  /** When the problem began, if the rows tell. */
   readonly sinceMs: number | undefined
   /** The key of the latest of these runs. `cause` is that run's error or problem. */
   readonly key: string
@@ -123,6 +124,14 @@ export async function stuckRuns(
   // A few deployments during one long step are no reason for an alert.
   const causeOf = async (row: RunRow): Promise<string | undefined> =>
     (await problemOf(row)) ?? (isCutOffTooOften(row) ? cutOffProblemOf(row) : undefined)
+  const lastEnds = new Map<string, Promise<number>>()
+  // No row says when a worker went. A run that is due has lacked one since then, or since its queue has stood still.
+  const unservedSinceMs = async (row: RunRow): Promise<number | undefined> => {
+    const { state, job } = row
+    if (state.kind !== 'ready' && (state.kind !== 'waiting' || (state.wakeAtMs ?? Infinity) > nowMs)) return undefined
+    const lastMs = job && (await lastEnds.getOrInsertComputed(job.queue, (queue) => lastEndMsOf(engine, queue)))
+    return Math.max(standsSinceMs(row, nowMs) ?? 0, lastMs ?? 0)
+  }
   const stuck: ProblemRuns[] = []
   for (const { entry, isCut } of distinct(samples.flat())) {
     const { key } = entry
@@ -133,7 +142,9 @@ export async function stuckRuns(
     if (isDueOnly && !isTold && row?.state.kind === 'waiting' && (row.state.wakeAtMs ?? Infinity) > nowMs) continue
     const cause = row === undefined ? flawOf(() => runOf(entry))?.message : await causeOf(row)
     const functionName = row?.functionName ?? ''
-    if (cause !== undefined) stuck.push({ functionName, count: 1, isCut, sinceMs, key, cause })
+    if (cause === undefined) continue
+    const beganMs = row === undefined || isTold ? sinceMs : await unservedSinceMs(row)
+    stuck.push({ functionName, count: 1, isCut, sinceMs: beganMs, key, cause })
   }
   return Array.from(Map.groupBy(stuck, ({ functionName }) => functionName).values(), (all) => {
     const byAge = all.toSorted((left, right) => (left.sinceMs ?? nowMs) - (right.sinceMs ?? nowMs))
@@ -174,6 +185,12 @@ export async function failingRuns(engine: Engine, named: readonly string[]): Pro
       return { functionName, count: all.length, isCut, sinceMs: undefined, key, cause: retryingText(retrying) }
     },
   )
+}
+
+/** When a job of the queue last succeeded. 0 if none is kept. */
+export async function lastEndMsOf({ runs: store }: Engine, queue: string): Promise<number> {
+  const [last] = await store.find({ queue, states: ['done'] }, { ...newestFirst, runsMax: 1 })
+  return last?.facts.atMs ?? 0
 }
 
 /** The time since which the run has made no progress. */

@@ -8,7 +8,7 @@ import type { Engine } from '../../../../platform/engine.ts'
 import { continuedCountOf, stepTagOf } from '../../../../platform/run-output.ts'
 import type { StepDescription } from '../../run-types.ts'
 import { journalParts } from '../state/run-parts.ts'
-import { isUnreadable, journalIdOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
+import { cutOffEndOf, isUnreadable, journalIdOf, type StoredEntry, type StoredRun } from '../state/rows.ts'
 import { idOf, shown, type StepRecord, stepsOfJournal } from './step-pages.ts'
 
 const recordsPerStepMax = 20
@@ -55,6 +55,12 @@ export interface StepChoice {
   readonly page: number
 }
 
+/** It happened at some time between two records. A time is unset if there is no such record. */
+export interface Interruption {
+  readonly fromMs: number | undefined
+  readonly toMs: number | undefined
+}
+
 export interface TimelinePage {
   /** The steps, in the order of their first records. */
   readonly steps: readonly TimedStep[]
@@ -65,6 +71,8 @@ export interface TimelinePage {
   readonly orders: readonly Order[]
   /** The latest record of any step. */
   readonly last: Pick<StoredEntry, 'atMs' | 'member'> | undefined
+  /** The latest execution that has ended without a report, as by a crash. Its steps in progress have left no record. */
+  readonly interruption: Interruption | undefined
   /** Why the journal could not be read to its end. */
   readonly problem: string | undefined
 }
@@ -113,7 +121,11 @@ export class Timeline {
     const start = Math.max(0, Math.min(page, Math.ceil(chosen.length / limit)) - 1) * limit
     const wanted = chosen.slice(start, start + limit)
     const entries = new Map<number, StoredEntry>(this.#orders.map((order) => [order.position, order as StoredEntry]))
-    await this.#load(run, new Set(wanted.flatMap(({ positions }) => positions)), entries).catch(onError)
+    const cut = this.#cutPositionOf(run)
+    const aroundCut = cut === undefined ? [] : [cut - 1, cut].filter((at) => at >= 0 && at < this.#length)
+    await this.#load(run, new Set([...wanted.flatMap(({ positions }) => positions), ...aroundCut]), entries).catch(
+      onError,
+    )
     const generation = continuedCountOf(run.row.continuation?.generation ?? 0, run.row.instance)
     return {
       steps: wanted.flatMap((step) => this.#timed(step, entries, generation)),
@@ -122,8 +134,16 @@ export class Timeline {
       counts: { all: all.length, failed: all.filter((step) => step.hasFailed).length },
       orders: this.#orders.map(({ kind, atMs }) => ({ kind, atMs })),
       last: this.#last,
+      interruption: cut === undefined ? undefined : interruptionBetween(entries.get(cut - 1), entries.get(cut)),
       problem,
     }
+  }
+
+  /** The position of the first entry after the latest cut-off of this journal. */
+  #cutPositionOf({ row }: StoredRun): number | undefined {
+    const end = cutOffEndOf(row)
+    const start = end && this.#pageStarts[end.pages]
+    return start === undefined ? undefined : start + (end?.records ?? 0)
   }
 
   async #catchUp({ key, row }: StoredRun, pause: () => Promise<unknown>): Promise<void> {
@@ -185,6 +205,10 @@ export class Timeline {
     const identity = { tag: stepTagOf(record, generation), occurrence: record.occurrence + 1 }
     return [{ ...description, ...identity, spans: spansOf(history), omitted, movedFrom }]
   }
+}
+
+function interruptionBetween(before: StoredEntry | undefined, after: StoredEntry | undefined): Interruption {
+  return { fromMs: before?.atMs, toMs: after && after.atMs - (('tookMs' in after ? after.tookMs : 0) ?? 0) }
 }
 
 /** @param history - the records of one step, and the orders among them. */

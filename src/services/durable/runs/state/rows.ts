@@ -228,7 +228,7 @@ export interface RunRow extends RunSpec {
   readonly passesTo?: string | undefined
   /** The route of the workers to which another has passed the run on (`../decide/routing.ts`). */
   readonly referredTo?: string | undefined
-  /** The time of the journal's last entry, and the last few members that have added entries, in order. */
+  /** The time of the journal's last entry, or else of the first attempt's end. The last few members that have added entries or ended an attempt, in order. */
   readonly recorded?: { readonly atMs: number; readonly members: readonly string[] } | undefined
   /** The journal is this many pages, followed by `tail`. That has only marks of retries. */
   readonly pages: number
@@ -446,6 +446,15 @@ export function isRecord({ kind }: StoredEntry): boolean {
 /** Changes with every record, so a field that stores it goes stale by itself. */
 export function journalEndOf({ continuation, pages, tail }: RunRow): string {
   return `${continuation?.generation ?? 0}.${pages}.${tail.filter(isRecord).length}`
+}
+
+/** The parts of `cutOffAt`, unless that is about the journal before a `step.continueAs`. */
+export function cutOffEndOf({
+  cutOffAt,
+  continuation,
+}: RunRow): { readonly pages: number; readonly records: number } | undefined {
+  const [generation, pages = 0, records = 0] = cutOffAt?.split('.').map(Number) ?? []
+  return generation === (continuation?.generation ?? 0) ? { pages, records } : undefined
 }
 
 /** Tells a run from earlier and later ones with its key. */

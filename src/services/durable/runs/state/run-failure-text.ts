@@ -11,8 +11,16 @@ import type { StoredValue } from '../../../contents/interface.ts'
 const charactersMax = 300
 const causesMax = 2
 const causeCharactersMax = 110
-/** The subject of the replayer's messages. The message of a parent contains that of its child. */
-const runSubject = /The run "(?:[^"]|"(?! ))*" (failed(?:: | (?=at )))?/g
+/**
+ * The subject of the replayer's messages, whose key is a JSON string. The message of a parent contains that of its child.
+ * Older rows have the key without escapes, and only the words after it show where it ends.
+ */
+const quotedKey = String.raw`"(?:[^"\\]|\\.)*"`
+const knownVerb = '(?=failed(?:: | at step)|was cancelled|has missed its deadline)'
+const runSubject = new RegExp(
+  `The run (?:${quotedKey} ${knownVerb}|"(?:(?!The run ").){1,256}?" ${knownVerb}|${quotedKey} )(failed(?:: | (?=at )))?`,
+  'g',
+)
 
 /** @param value - the encoded error of the run. */
 export function failureTextOf(value: StoredValue): string {
