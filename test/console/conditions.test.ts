@@ -37,7 +37,7 @@ after(async () => {
   await sandbox[Symbol.asyncDispose]()
 })
 
-it('groups runs that fail alike, whatever their keys and the name of their step', () => {
+it('groups runs that fail alike, whatever their keys and the name of their step', async () => {
   const part = fc.constantFrom(
     '"',
     '" ',
@@ -56,7 +56,7 @@ it('groups runs that fail alike, whatever their keys and the name of their step'
     const at = { type: 'step', name: stepName, occurrence: 0 } as const
     return failureOf(key, { error, record: error, explanation: error.message, step: at }, undefined, false, 0).value
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(name, { minLength: 2, maxLength: 4 }), name, (keys, stepName) => {
       fc.pre(!stepName.includes('The run "'))
       const runs = keys.map((key) => {

@@ -71,8 +71,8 @@ describe('the Spanish of the page', () => {
 describe("the Spanish of the server's texts", () => {
   interface Sentences {
     readonly sentences: readonly (readonly [english: string, spanish: string])[]
-    inLanguage(english: string): { readonly text: string; readonly isWhole: boolean }
-    timingText(english: string): string
+    readonly inLanguage: (english: string) => { readonly text: string; readonly isWhole: boolean }
+    readonly timingText: (english: string) => string
   }
 
   function inSpanish(test: TestContext): Promise<Sentences> {
@@ -101,7 +101,7 @@ describe("the Spanish of the server's texts", () => {
       const filled = english.replace(/\{#?\}/g, (place) => (place === '{}' ? word : '12'))
       return [filled.trimEnd(), spanish.replace(/\$(\d)/g, (_, at) => values[at - 1] ?? '').trimEnd()]
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(sentence, { minLength: 1, maxLength: 3 }),
         fc.constantFrom('', 'card declined'),
@@ -133,7 +133,7 @@ describe("the Spanish of the server's texts", () => {
       pattern.map((fields) => patternInWords(fields.join(' '))),
       fc.constantFrom(1e3, 9e4, 6e4, 12e4, 36e5, 72e5, 864e5, 1728e5).map(intervalInWords),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(timing, (english) => {
         const left = new Set(timingText(english).match(/\p{L}+/gu)).intersection(new Set(english.match(/\p{L}+/gu)))
         assert.deepEqual([...left], [])

@@ -96,7 +96,7 @@ describe('the console on PostgreSQL behind a login', { skip: withBrowser.skip ||
   const button = (name: string | RegExp) => page.getByRole('button', { name, exact: true })
   const row = (name: RegExp) => page.getByRole('row', { name })
   const confirm = (): Promise<void> => page.locator('dialog .main').click()
-  const show = (query: Record<string, string>) => page.goto(`${url}#/work?${new URLSearchParams(query)}`)
+  const show = (query: Record<string, string>) => page.goto(`${url}#/work?${new URLSearchParams(query).toString()}`)
 
   it('sends a stranger to the login, and lets a viewer only look', async () => {
     await page.goto(url)

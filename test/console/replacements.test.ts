@@ -113,6 +113,22 @@ it('links the original to its replacement, and counts neither it nor its child a
   assert.equal((await system.runs.get('basket').describe()).replacedBy, undefined)
 })
 
+it('leaves the replacements out when all that match are started again a second time', async () => {
+  const { workRuns, workChangeRuns } = consoles[0] ?? assert.fail()
+  await failedOrder('twice')
+  const filter = { tag: 'twice' }
+  for (const changed of [1, 0]) {
+    assert.equal((await workChangeRuns.run({ filter, ...all, ...fork }, signal)).changed, changed)
+    assert.equal(await chargesOf('twice'), 1)
+  }
+  await eventually(async () =>
+    assert.partialDeepStrictEqual(await workRuns.run({ filter }, signal), {
+      changeable: { fork: 0 },
+      leftOutOfFork: 2,
+    }),
+  )
+})
+
 it('refuses a second replacement on the command line, and its hint gives one', slow, async () => {
   await failedOrder('cli')
   const work = (words: string) => sandbox.run(['work', ...words.split(' ')])

@@ -138,14 +138,15 @@ function markExclusions(runs: Map<string, Match>): void {
   for (const [key, run] of runs) {
     const found = new Set<Exclusion>()
     const lineage = new Set([run])
-    let isReplaced = false
+    let [isReplaced, isOfFork] = [false, false]
     for (const { summary, awaiter } of lineage) {
       if (summary.state === 'cancelled') found.add('cancelled')
+      isOfFork ||= summary.forkedFrom !== undefined
       isReplaced ||= summary.replacedBy !== undefined && run.summary.state === 'failed'
       if (forked.has(summary.key) || summary.replacedBy !== undefined) found.add('forked')
       const parent = runs.get(awaiter ?? '')
       if (parent !== undefined) lineage.add(parent)
     }
-    if (found.size > 0) runs.set(key, { ...run, exclusions: [...found], isReplaced })
+    if (found.size > 0 || isOfFork) runs.set(key, { ...run, exclusions: [...found], isReplaced, isOfFork })
   }
 }

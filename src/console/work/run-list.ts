@@ -84,6 +84,7 @@ async function shownRows(rows: readonly Match[], engine: Engine, listedPrograms:
     isReplaced: run.isReplaced === true,
     awaitsRetry: awaitsRetry(run.summary.state),
     exclusions: run.exclusions ?? [],
+    exclusionsOfFork: exclusionsFor().filter((each) => exclusionOf(run, 'fork', [each]) !== undefined),
     problem: problemText(run.problem),
     actions: actions.filter((action) => allows(run, action, {})),
   }))
@@ -125,11 +126,12 @@ function bulkChangesOf(wanted: readonly Match[], filter: RunFilter, include: Ask
     leftOut: retriable.length - retried.length,
     leftOutOfFork: forkable.length - forked.length,
     excludable: exclusionsFor([], filter.state)
-      .map((exclusion) => ({
-        exclusion,
-        count: (exclusion === 'cancelled' ? forkable : retriable).filter((run) => run.exclusions?.includes(exclusion))
-          .length,
-      }))
+      .map((exclusion) => {
+        const countIn = (runs: readonly Match[], action: Action): number =>
+          runs.filter((run) => exclusionOf(run, action, [exclusion]) !== undefined).length
+        const ofFork = countIn(forkable, 'fork')
+        return { exclusion, count: exclusion === 'cancelled' ? ofFork : countIn(retriable, 'retry') || ofFork }
+      })
       .filter(({ count }) => count > 0),
     changeable: {
       retry: retried.length,

@@ -34,14 +34,19 @@ export interface Match extends ListedRun {
   readonly exclusions?: readonly Exclusion[]
   /** The run has failed, and a fork of it, or of a run that awaits it, has taken over. */
   readonly isReplaced?: boolean
+  /** The run is a fork, or one awaits it. */
+  readonly isOfFork?: boolean
 }
 
 export type Action = RunAction['action']
 
-/** A run that has succeeded, or goes on, may be forked any number of times. */
+/**
+ * A run that has succeeded, or goes on, may be forked any number of times. But if it is a fork itself, it matches the filter
+ * that has led to it, and a second press of the same button would repeat it.
+ */
 export function exclusionOf(run: Match, action: Action, unless: readonly Exclusion[]): Exclusion | undefined {
-  const mayFork = action === 'fork' && !awaitsRetry(run.summary.state)
-  return unless.find((each) => run.exclusions?.includes(each) && !(each === 'forked' && mayFork))
+  const isRepetition = action === 'fork' && !awaitsRetry(run.summary.state)
+  return unless.find((each) => (each === 'forked' && isRepetition ? run.isOfFork : run.exclusions?.includes(each)))
 }
 
 export function awaitsRetry(state: RunSummary['state']): boolean {

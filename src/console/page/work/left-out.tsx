@@ -1,9 +1,9 @@
 /** Says which runs a bulk retry or fork leaves out, and lets the user ask for them. */
 import type { JSX } from 'preact'
 import { useLayoutEffect } from 'preact/hooks'
+import type { Action } from '../../work/run-matches.ts'
 import type { ResultOf } from '../api.ts'
 import { counted, number, words } from '../page-language.ts'
-import type { Action } from './run-action-buttons.tsx'
 
 type Runs = ResultOf<'workRuns'>
 export type Exclusion = Runs['unless'][number]

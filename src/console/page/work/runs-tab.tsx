@@ -334,7 +334,7 @@ function ChangeTicked({ ticks, runs }: { readonly ticks: Ticks; readonly runs: R
     const allowing = all.filter((run) => run.actions.includes(action))
     const unless = excludedFrom(action, runs)
     const isLeftOut = (run: Run, each: Exclusion): boolean =>
-      run.exclusions.includes(each) && (each !== 'forked' || action !== 'fork' || run.awaitsRetry)
+      (action === 'fork' ? run.exclusionsOfFork : run.exclusions).includes(each)
     const chosen = allowing.filter((run) => !unless.some((each) => isLeftOut(run, each)))
     const keys = chosen.map(({ key }) => key)
     const failedKeys = action === 'fork' ? chosen.flatMap((run) => (run.awaitsRetry ? run.key : [])) : undefined
