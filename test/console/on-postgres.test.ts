@@ -10,7 +10,7 @@ import { consoleHandler } from '../../src/console.ts'
 import { text } from '../../src/kernel/schemas.ts'
 import { pauseWork, resumeWork } from '../../src/services/members/work-pause.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
-import { furtherVariant } from '../support/effort.ts'
+import { furtherVariant, isThorough } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { assertQuiet, assertUsable, launchBrowser, newPage, withBrowser } from './fixtures/browser.ts'
@@ -131,7 +131,7 @@ describe('the console on PostgreSQL behind a login', { skip: withBrowser.skip ||
     await page.getByLabel('Do the work once more').waitFor()
     await confirm()
     await page.getByText('Nothing was changed. The run was already started again').waitFor()
-    await assertUsable(page)
+    if (isThorough) await assertUsable(page)
 
     // Another operator is faster, while this one reads the question.
     await button(/^Start 2 runs again/).click()
@@ -221,7 +221,7 @@ describe('the console on PostgreSQL behind a login', { skip: withBrowser.skip ||
     await resumeWork(system.internals.member)
   })
 
-  it('says so while the process of the console is stopped', async () => {
+  it('says so while the process of the console is stopped', furtherVariant, async () => {
     const opened = await openConsole(sandbox, [], { CARDUMEN_ENGINE: engine })
     await using own = await opened.open(browser, '/work')
     await own.getByRole('link', { name: 'carta' }).waitFor()
