@@ -10,6 +10,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { basename, dirname, join, parse } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
+import { cycleViolations } from './import-cycles.ts'
 import { entryPoints, folderOf, folders, innerLayers, isTest, type Layer, layerOf, layers } from './layers.ts'
 import { importsOf, type SourceFile, sourceFiles } from './source-files.ts'
 
@@ -19,26 +20,10 @@ export function boundaryViolations(root: string): readonly string[] {
   const sources = files.filter((file) => !isTest(file.path))
   return [
     ...sources.flatMap(violationsIn),
-    ...mutualImports(sources),
+    ...cycleViolations(sources),
     ...sharedNames(sources),
     ...configurationViolations(root, files),
   ]
-}
-
-/** Steps and handlers get the `System` that runs them, so that type is recursive. Services may import it, as a type only. */
-function checkedImportsOf(file: SourceFile): readonly string[] {
-  const namesSystem = file.path.startsWith('src/services/') && /^import type \{ System \} from/m.test(file.text)
-  return importsOf(file).filter((target) => !namesSystem || target !== 'src/services/system.ts')
-}
-
-/** The linter finds cycles of values; this also counts types and dynamic imports. */
-function mutualImports(files: readonly SourceFile[]): readonly string[] {
-  const imports = new Map(files.map((file) => [file.path, new Set(checkedImportsOf(file))]))
-  return [...imports].flatMap(([path, targets]) =>
-    [...targets]
-      .filter((target) => path.startsWith('src/') && path !== target && imports.get(target)?.has(path) === true)
-      .map((target) => `${path}: it and ${target} import each other`),
-  )
 }
 
 /** The files that every folder of a kind may have. Their folder says what they are about. */
@@ -65,7 +50,7 @@ function sharedNames(files: readonly SourceFile[]): readonly string[] {
 
 function violationsIn(file: SourceFile): readonly string[] {
   const layer = layerOf(file.path)
-  const complaints = checkedImportsOf(file).map((target) =>
+  const complaints = importsOf(file).map((target) =>
     layer === undefined ? outsideComplaint(file.path, target) : layerComplaint(layer, file.path, target),
   )
   return complaints.filter((each) => each !== undefined).map((complaint) => `${file.path}: ${complaint}`)

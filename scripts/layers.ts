@@ -24,10 +24,10 @@ export const folders: readonly string[] = [
   'services/contents',
   'services/network',
   ...inside('services/coordination', ['locks', 'signalling', 'leaders', 'topics', 'groups', 'tuples']),
-  'services/compute/bundles',
-  ...inside('services/compute', ['faults', 'keeper', 'user-processes']),
   ...inside('services/durable', ['journal', 'replay', 'runs', 'queues', 'schedules', 'objects', 'work']),
-  ...['services/files', 'services/memory', 'services', 'services/mount', 'services/pool', 'services/detached'],
+  ...['services/files', 'services/memory', 'services/compute/bundles'],
+  ...inside('services/compute', ['faults', 'keeper', 'user-processes']),
+  ...['services', 'services/mount', 'services/pool', 'services/detached'],
   ...['simulator', 'scenarios', 'lab'],
   ...[
     'os',

@@ -174,7 +174,7 @@ function compiledPath(source: string, ending: string): string {
 
 /** The compiler changes the `.ts` of imports only in JavaScript, not in type declarations. */
 function withCompiledEndings(types: string): string {
-  return types.replace(/((?:\bfrom|\bimport\(|\bimport)\s*)(['"])(\.{1,2}\/[^'"]+)\.ts\2/g, '$1$2$3.cjs$2')
+  return types.replace(/((?:\bfrom|\bimport\(|\bimport|\bmodule)\s*)(['"])(\.{1,2}\/[^'"]+)\.ts\2/g, '$1$2$3.cjs$2')
 }
 
 function publishedManifest(): object {

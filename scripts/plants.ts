@@ -248,6 +248,16 @@ export const boundaryPlants: readonly Plant[] = [
     'import each other',
     [{ path: 'src/base/planted-other.ts', text: "import type { One } from './planted-one.ts'" }],
   ),
+  plant(
+    'a large cycle of imports',
+    'src/base/planted-ring-0.ts',
+    "import type { Next } from './planted-ring-1.ts'",
+    'in a cycle of 21 files',
+    Array.from({ length: 20 }, (_, index) => ({
+      path: `src/base/planted-ring-${index + 1}.ts`,
+      text: `import type { Next } from './planted-ring-${(index + 2) % 21}.ts'`,
+    })),
+  ),
   plant('two files with one name', 'src/base/planted-twice.ts', 'export const planted = 1', 'has the same name', [
     { path: 'src/console/page/planted-twice.tsx', text: 'export const planted = 2' },
   ]),

@@ -269,7 +269,7 @@ export type {
   RemoteGenerator,
   RemoteModule,
 } from './services/compute/jobs/remote-module.ts'
-export type { DurableFunction, DurableModule, Startable } from './services/durable/run-types.ts'
+export type { DurableFunction, DurableModule, Startable } from './services/compute/jobs/durable-module.ts'
 export type {
   CancelOptions,
   DescribeOptions,
@@ -348,13 +348,13 @@ export type { Condition } from './platform/engine.ts'
 export type { Foreign, UseInstead } from './platform/foreign-names.ts'
 export type { Backoff, JobOptions } from './platform/job-options.ts'
 export type { RetentionByOutcome } from './platform/run-retention.ts'
-export type { StepType } from './platform/journal.ts'
+export type { StepType } from './platform/step-summaries.ts'
 export type { ExecutablePriority, ExitStatus, SignalName, TerminalSize } from './platform/processes.ts'
 export type { StartedMany } from './platform/start-many.ts'
 export type { Allocation } from './services/compute/jobs/allocator.ts'
 export type { Interruptions } from './services/compute/jobs/remote-call.ts'
-export type { Items } from './services/compute/jobs/remote-map.ts'
-export type { Callable, MapOf } from './services/compute/jobs/remote-module.ts'
+export type { Callable, Items } from './services/durable/start-target.ts'
+export type { MapOf } from './services/compute/jobs/remote-module.ts'
 export type { ModuleUrl } from './services/compute/keeper/interface.ts'
 export type { CountedLine } from './base/counted-lines.ts'
 export type { ProcessInfo, ProgramInput, ProgramOutput } from './services/compute/programs/remote-program.ts'

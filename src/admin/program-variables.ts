@@ -2,7 +2,7 @@
 import { type HiddenFields, isProgram, withoutVariables } from '../base/hidden-fields.ts'
 import { isHostVariable } from '../os/host-variables.ts'
 import { detachedWork } from '../platform/processes.ts'
-import { workNameOf } from '../platform/work-targets.ts'
+import { workNameOf } from '../platform/work-modules.ts'
 import type { Program } from '../services/detached/interface.ts'
 import type { System } from '../services/system.ts'
 import { hiddenFields } from './hiding.ts'

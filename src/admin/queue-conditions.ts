@@ -5,7 +5,7 @@ import type { QueueDescription } from '../services/durable/run-types.ts'
 import { anyWorkerOf, readAllWorkedOff, readableRunOf } from '../services/durable/runs/client.ts'
 import { newestPages, readDeclaration, releasedModules, totalOf } from '../services/durable/runs/read/inspect.ts'
 import { isWorkPaused, pauseTextOf } from '../services/members/work-pause.ts'
-import { workNameOf } from '../platform/work-targets.ts'
+import { workNameOf } from '../platform/work-modules.ts'
 import type { System } from '../services/system.ts'
 import type { Engine } from '../platform/engine.ts'
 

@@ -3,6 +3,7 @@ import { type MemberId, memberOf } from '../base/identifiers.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import type { ProcessInfo } from '../services/compute/client.ts'
 import type { System } from '../services/system.ts'
+import { runName } from '../services/durable/module-code.ts'
 
 export interface ListedProgram {
   readonly memberId: MemberId
@@ -19,7 +20,7 @@ export interface Programs {
 const answerTimeoutMs = 1_000
 
 export async function programsOf(system: System): Promise<Programs> {
-  const { Run, runName } = await import('../services/compute/interface.ts')
+  const { Run } = await import('../services/compute/interface.ts')
   const silent: MemberId[] = []
   const lists = await Promise.all(
     system.internals.member.servers(runName).map(async ({ capability, address }) => {

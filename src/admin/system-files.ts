@@ -10,6 +10,7 @@ import { reportsOf } from './member-reports.ts'
 import { membersOf } from './shown-members.ts'
 import { locationOf, programName, programsOf } from './running-programs.ts'
 import { productTagsOf } from '../kernel/member-role.ts'
+import { runName } from '../services/durable/module-code.ts'
 
 /** The number of runs listed for each state. Any other run can still be opened by its name. */
 const runsListedMax = 1_000
@@ -89,7 +90,7 @@ async function offerOf(
     const freeMegabytes = Math.floor(freemem() / 1_048_576)
     return { arch: arch(), cores: availableParallelism(), load: loadavg()[0] ?? 0, freeMegabytes }
   }
-  const { Run, runName } = await import('../services/compute/interface.ts')
+  const { Run } = await import('../services/compute/interface.ts')
   const answers = system.internals.member
     .servers(runName)
     .filter((server) => members.some(({ address }) => address === server.address))

@@ -20,12 +20,12 @@ import type {
   Outcome,
   ReplayEnd,
   RunHistory,
-  RunningBody,
   RunOrigin,
   StepIdentity,
   Suspension,
   TimeLeft,
 } from './journal.ts'
+import type { RunningBody } from './running-job.ts'
 import type { OutputItem } from './run-output.ts'
 import type { JobRequest } from './workers.ts'
 

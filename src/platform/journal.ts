@@ -9,6 +9,8 @@
  */
 import type { FoundCode } from './project.ts'
 import type { EarlierEvents, OutputItem } from './run-output.ts'
+import type { RunningBody } from './running-job.ts'
+import type { StepType } from './step-summaries.ts'
 import type { TraceContext } from './tracer.ts'
 import type { JobFailure } from './workers.ts'
 import type { JobSettings } from './job-options.ts'
@@ -17,9 +19,6 @@ import type { Retention } from './run-retention.ts'
 
 /** A run fails when its journal has this many entries. */
 export const entriesMax = 100_000
-
-/** `call` starts another run and awaits its result; `start` only starts it. */
-export type StepType = 'step' | 'sleep' | 'receive' | 'call' | 'start'
 
 export type CancelReason = 'cancelled' | 'timed-out'
 
@@ -543,12 +542,6 @@ export type ExecutionEnd =
   | { readonly kind: 'differs'; readonly found: FoundCode }
   /** `function-unknown`, `module-failed`, `worker-exited`, or `address-unknown` if the member is leaving. */
   | { readonly kind: 'lost'; readonly failure: JobFailure }
-
-export interface RunningBody {
-  readonly name: string
-  readonly sinceMs: number
-  readonly hasTimeout: boolean
-}
 
 export interface ExecutionEvents {
   /** Append these, then call `recorded`. No other batch comes before that, but `onEnd` may. */

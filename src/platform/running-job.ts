@@ -165,3 +165,10 @@ export function throwIfCancelled(signal: Signal | undefined): void {
     cause: signal.reason,
   })
 }
+
+/** The body of a step that a job is executing now. */
+export interface RunningBody {
+  readonly name: string
+  readonly sinceMs: number
+  readonly hasTimeout: boolean
+}

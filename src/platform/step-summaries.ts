@@ -3,7 +3,9 @@
  * JSON array of summaries, followed by its size in bytes. A view finds it from the end of the page.
  */
 import { fromUtf8Lenient, toUtf8 } from '../base/text.ts'
-import type { StepType } from './journal.ts'
+
+/** `call` starts another run and awaits its result; `start` only starts it. */
+export type StepType = 'step' | 'sleep' | 'receive' | 'call' | 'start'
 import { attempt } from '../base/thrown.ts'
 
 export const pageName: RegExp = /^journal\/\d{8}$/

@@ -1,8 +1,8 @@
 /** How a function of a work says which it is, to a step that may come from another copy of the package. */
 import { CardumenError } from '../base/cardumen-error.ts'
 import type { Defaults } from './run-defaults.ts'
+import { workNameOf } from './work-modules.ts'
 
-const workScheme = 'work:'
 export const workTargetKey: unique symbol = Symbol.for('cardumen.work.target')
 
 /** Under this key a remote function says what it stands for. */
@@ -18,15 +18,6 @@ export interface WorkTarget {
   readonly middleware?: { readonly carry?: () => unknown } | undefined
   /** It comes from a client's `with`. */
   readonly hasOptions?: boolean
-}
-
-export function workModuleOf(name: string): string {
-  return workScheme + name
-}
-
-/** Undefined if the module is a file. */
-export function workNameOf(module: string): string | undefined {
-  return module.startsWith(workScheme) ? module.slice(workScheme.length) : undefined
 }
 
 export function workTargetOf(value: unknown): WorkTarget | undefined {

@@ -8,7 +8,7 @@ import { type Ending, endErrors, refusalAfter } from '../kernel/member-ending.ts
 import type { AcquireUnitsOptions, Hold, SystemSemaphore } from './coordination/locks/interface.ts'
 import type { SignallingSemaphore } from './coordination/signalling/interface.ts'
 import type { TupleSpace } from './coordination/tuples/interface.ts'
-import type { System } from './system.ts'
+import type { System } from './durable/system-type.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import type { Group } from './coordination/groups/interface.ts'
 

@@ -1,7 +1,7 @@
 /** Connects the sampler to the services that it reads. Only daemons, consoles and workers load this. */
 import { ignoreStop } from '../base/background-errors.ts'
 import { linkedSignal, type Signal, whenAborted } from '../base/signal.ts'
-import { workNameOf } from '../platform/work-targets.ts'
+import { workNameOf } from '../platform/work-modules.ts'
 import { retryInBackground } from '../store/retry.ts'
 import type { KnownWorkers } from './durable/runs/client.ts'
 import type { Member } from '../kernel/member.ts'

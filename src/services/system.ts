@@ -56,7 +56,8 @@ import { gated, methodsOf, withCheckedHolds } from './gated-clients.ts'
 import { Memberships } from './memberships.ts'
 import { mayBeFile } from './naming/file-objects.ts'
 import type { SystemEnvironment, Wiring } from './wiring.ts'
-import type { DurableModule, Queue, QueueOptions, Runs } from './durable/run-types.ts'
+import type { Queue, QueueOptions, Runs } from './durable/run-types.ts'
+import type { DurableModule } from './compute/jobs/durable-module.ts'
 import { capabilitySet, type CapabilitySet, rootName } from './naming/environment.ts'
 import type { Files } from './files/interface.ts'
 import { lazyFiles } from './files/lazy-files.ts'
@@ -101,6 +102,15 @@ import type {
 import { isWorkList, serveEach } from './work-lists.ts'
 import type { WorkOff } from './work-off.ts'
 import { beginHold, checkWrite } from './durable/replay/step.ts'
+
+/** Inside the declaration below, the name `System` would be that of the other file. */
+type WholeSystem = System
+
+declare module './durable/system-type.ts' {
+  interface DeclaredTypes {
+    readonly system: WholeSystem
+  }
+}
 
 /** Reads what was done to names and capabilities. */
 export interface AuditReader {

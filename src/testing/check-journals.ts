@@ -7,7 +7,7 @@ import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { excerptOf } from '../base/excerpt.ts'
 import { checkDuration, checkOptionNames } from '../base/option-checks.ts'
 import { attempt } from '../base/thrown.ts'
-import { workModuleOf, workNameOf } from '../platform/work-targets.ts'
+import { workModuleOf, workNameOf } from '../platform/work-modules.ts'
 import type { SavedRun } from '../services/durable/runs/read/inspect.ts'
 import { isWork, workKey } from '../services/durable/work/interface.ts'
 import {

@@ -1,5 +1,5 @@
 /** The works that are worked off on demand (`system.workOff`), and whose calls have stopped coming. */
-import { workModuleOf } from '../../platform/work-targets.ts'
+import { workModuleOf } from '../../platform/work-modules.ts'
 import { overdueAfterMs, readAllWorkedOff } from '../../services/durable/runs/client.ts'
 import { readDemand } from '../../services/durable/work/inspect.ts'
 import type { System } from '../../services/system.ts'

@@ -2,7 +2,7 @@
 import { someOf } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { personName } from '../../os/user-name.ts'
-import { workModuleOf } from '../../platform/work-targets.ts'
+import { workModuleOf } from '../../platform/work-modules.ts'
 import type { Detached } from '../../services/detached/inspect.ts'
 import { personOf, workName } from '../../services/detached/interface.ts'
 import type { RunSummary } from '../../services/durable/run-types.ts'

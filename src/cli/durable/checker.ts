@@ -9,7 +9,7 @@ import { hostClock } from '../../os/host-clock.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { detachedWork } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
-import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
+import { workModuleOf, workNameOf } from '../../platform/work-modules.ts'
 import type { StoredValue } from '../../services/contents/interface.ts'
 import { readableObjects } from '../../services/durable/objects/inspect.ts'
 import {

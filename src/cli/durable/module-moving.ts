@@ -8,7 +8,7 @@ import { CardumenError } from '../../base/cardumen-error.ts'
 import { checkName } from '../../base/name.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { attempt } from '../../base/thrown.ts'
-import { workModuleOf, workNameOf } from '../../platform/work-targets.ts'
+import { workModuleOf, workNameOf } from '../../platform/work-modules.ts'
 import {
   forgetMove,
   knownModules,

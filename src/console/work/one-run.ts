@@ -6,7 +6,7 @@ import { recoverWith } from '../../base/cardumen-error.ts'
 import { linesBetween, weightOf } from '../../base/counted-lines.ts'
 import { finiteNumber, objectOf, oneOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { workNameOf } from '../../platform/work-targets.ts'
+import { workNameOf } from '../../platform/work-modules.ts'
 import {
   findRun,
   isDelayed,

@@ -4,6 +4,7 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import type { System } from '../../services/system.ts'
+import { runName } from '../../services/durable/module-code.ts'
 
 const timeoutMs = 2_000
 
@@ -16,7 +17,7 @@ export async function auditStoppedPrograms(system: System, daemon: MemberEntry):
 }
 
 async function record(system: System, { id, address }: MemberEntry): Promise<void> {
-  const { Run, runName } = await import('../../services/compute/interface.ts')
+  const { Run } = await import('../../services/compute/interface.ts')
   const { member } = system.internals
   const server = member.servers(runName).find((each) => each.address === address)
   if (server === undefined) return

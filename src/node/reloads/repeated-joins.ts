@@ -5,7 +5,7 @@
  * a module is the second with these options in the next. Everywhere else each call makes a member, and one that only looks
  * like a reload gets a warning.
  */
-import { workModuleOf } from '../../platform/work-targets.ts'
+import { workModuleOf } from '../../platform/work-modules.ts'
 import { type Work, workKey } from '../../services/durable/work/interface.ts'
 import type { System } from '../../services/system.ts'
 import type { JoinSite } from './join-site.ts'

@@ -7,7 +7,8 @@
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import { Run, runName } from '../../services/compute/interface.ts'
+import { Run } from '../../services/compute/interface.ts'
+import { runName } from '../../services/durable/module-code.ts'
 import { waitingPrograms } from '../../services/compute/together/inspect.ts'
 import type { System } from '../../services/system.ts'
 import type { Programs } from '../../simulator/running/virtual-child.ts'

@@ -25,31 +25,23 @@ import { type Signal, signalSource } from '../../base/signal.ts'
 import { encode } from '../../base/codec/codec.ts'
 import type { Bundles } from './bundles/client.ts'
 import { capabilitySet } from '../naming/environment.ts'
-import { ExpectedVersion } from './jobs/expected-version.ts'
+import { ExpectedVersion } from '../durable/expected-version.ts'
 import { allocations, Allocator } from './jobs/allocator.ts'
 import { Process } from './interface.ts'
 import { locationsOf } from './programs/project-locations.ts'
 import { Joins } from './programs/awaited-exits.ts'
 import { isFailureOfSending, ModuleSender, notSent, receiveTimeoutMs } from './jobs/module-sender.ts'
 import { type CallPlan, type CallSites, type Interruptions, type Refusals, RemoteCall } from './jobs/remote-call.ts'
-import { FunctionMap, type Items, type MapOptions, type RemoteMap } from './jobs/remote-map.ts'
-import { remoteModule, type RemoteModule, type RemoteTarget } from './jobs/remote-module.ts'
+import { FunctionMap, type MapOptions, type RemoteMap } from './jobs/remote-map.ts'
+import type { Items, RemoteTarget } from '../durable/start-target.ts'
+import { remoteModule, type RemoteModule } from './jobs/remote-module.ts'
 import type { FunctionCaller, ImportOptions, RemoteCallOptions } from './jobs/remote-module.ts'
 import { checkKind, type ProgramOptions, RemoteProgram, type StreamOptions } from './programs/remote-program.ts'
 import { type FindInMount, folderStartTimeoutMs, type WantedFolder, wantedFolder } from './programs/system-folder.ts'
 import { doubt, loadTimeoutMs, JobServer, JobServers } from './jobs/job-servers.ts'
 
-export { JobExecution, type RunJob } from './jobs/execution.ts'
-export { ExpectedVersion } from './jobs/expected-version.ts'
-export {
-  type Callable,
-  type RemoteCallOptions,
-  type RemoteFunction,
-  type RemoteModule,
-  type RemoteTarget,
-} from './jobs/remote-module.ts'
+export type { DurableModule } from './jobs/durable-module.ts'
 export type { Build, WorkingFolders } from './programs/system-folder.ts'
-export type { Items } from './jobs/remote-map.ts'
 export type { ExecOptions, PortableExec, ProcessInfo, RemoteProgram } from './programs/remote-program.ts'
 
 /** Jobs often take long, so their default timeout is longer than that of other calls. */

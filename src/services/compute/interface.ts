@@ -19,9 +19,6 @@ import { commandOf, productTagsOf } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { excerptOf } from '../../base/excerpt.ts'
-import type { Signal } from '../../base/signal.ts'
-import type { OpenBundle } from '../../platform/bundle-files.ts'
-import type { Execute } from '../../platform/journal.ts'
 import {
   executablePriorities,
   otherMountPointsMax,
@@ -50,33 +47,9 @@ import {
 import { bundleReference } from './bundles/interface.ts'
 import { capabilitiesMax } from '../naming/environment.ts'
 
-/** The service name of members that offer to run functions and programs. */
-export const runName = 'run'
-
 /** Whether this is the member under which that daemon's detached programs run. */
 export function isProgramMemberOf(entry: MemberEntry, daemon: string): boolean {
   return commandOf(entry) === supervisorCommand && productTagsOf(entry)[supervisorTag] === daemon
-}
-
-/** The threads of a run server, for the durable runs of its member. */
-export interface Threads {
-  readonly execute: Execute
-  /** Loads the module on one thread, whose idle time begins again. False if the module fails to load. */
-  load(url: string): Promise<boolean>
-  /**
-   * Threads for the team's own code in a bundle, with the rights of this member. They end when they are not used.
-   * @throws what `open` throws; CardumenError `try-again` while too many other bundles have jobs.
-   */
-  ofBundle(version: string, digest: string, open: () => Promise<OpenBundle | undefined>): Promise<BundleThreads>
-  /** The option `acceptCode` of their offer. */
-  readonly acceptsCode: boolean | undefined
-  readonly closed: Signal
-}
-
-export interface BundleThreads {
-  readonly execute: Execute
-  /** @throws CardumenError `module-failed`, `worker-exited`, `try-again`. */
-  load(module: string): Promise<unknown>
 }
 
 export const jobsPerMessageMax = 256

@@ -1,7 +1,7 @@
 /** Reads detached programs and sweeps from their runs. */
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { exitCodeFor } from '../../platform/exit-codes.ts'
-import { workModuleOf } from '../../platform/work-targets.ts'
+import { workModuleOf } from '../../platform/work-modules.ts'
 import { wholeValueOf } from '../durable/runs/read/inspect.ts'
 import type { RunDescription, RunSummary } from '../durable/run-types.ts'
 import { isWorkPaused, pauseTextOf } from '../members/work-pause.ts'

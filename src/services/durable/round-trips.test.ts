@@ -13,7 +13,8 @@ import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.
 import type { System } from '../system.ts'
 import { describeQueues } from './queues/inspect.ts'
 import { declaresSteps } from './replay/function-flags.ts'
-import type { DurableModule, RunHandle } from './run-types.ts'
+import type { RunHandle } from './run-types.ts'
+import type { DurableModule } from '../compute/jobs/durable-module.ts'
 import { defineWork } from './work/interface.ts'
 
 const tripMs = 200

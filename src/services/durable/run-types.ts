@@ -2,17 +2,16 @@
 import type { CardumenError } from '../../base/cardumen-error.ts'
 import type { CountedLine } from '../../base/counted-lines.ts'
 import type { runStates } from '../../platform/run-store.ts'
-import type { IfGenerator } from '../../base/generator-call.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Duration } from '../../base/temporal.ts'
 import type { Foreign, UseInstead } from '../../platform/foreign-names.ts'
 import type { JobOptions } from '../../platform/job-options.ts'
-import type { StepType } from '../../platform/journal.ts'
+import type { StepType } from '../../platform/step-summaries.ts'
 import type { LogLevel } from '../../platform/run-output.ts'
 import type { SqlDatabase } from '../../platform/sql-libraries.ts'
 import type { StartedMany } from '../../platform/start-many.ts'
 import type { RetentionByOutcome } from '../../platform/run-retention.ts'
-import type { Callable, Items, RemoteCallOptions, RemoteFunction, RemoteModule } from '../compute/client.ts'
+import type { Callable, Items } from './start-target.ts'
 import type { MessageArguments, MessageDefinition, StartMessage } from './message-definition.ts'
 
 /**
@@ -776,22 +775,6 @@ export interface Queue {
   endings(options?: RunCallOptions): Promise<AsyncIterable<EndedJob>>
 }
 
-/** What `system.import` returns. The functions of the module, other than generators, can also be started as durable runs. */
-export type DurableModule<Module> = {
-  readonly [Name in keyof Module as Module[Name] extends Callable
-    ? Name extends 'then'
-      ? never
-      : Name
-    : never]: Module[Name] extends Callable
-    ? unknown extends IfGenerator<ReturnType<Module[Name]>, true>
-      ? Startable<Module[Name]>
-      : unknown
-    : never
-} & RemoteModule<Module>
-
-/** A function of an imported module that can be called as a job, or started as a durable run. */
-export type DurableFunction<Function extends Callable> = Startable<Function> & RemoteFunction<Function>
-
 /**
  * `startMany` of a function that needs at most one argument. `optionsOf` adds to the options of `with` for one item.
  * It stops at the first item that is refused, with the error of `start`; the items before that one are stored.
@@ -807,22 +790,6 @@ export type StartMany<Function extends Callable> = Function extends (item: never
 export type WithMisplacedOptions<Args extends readonly unknown[]> = number extends Args['length']
   ? [never]
   : [...Args, options: UseInstead<'fn.with({ key }).start(...args)'>]
-
-/** Starts a function as a durable run. */
-export interface Startable<Function extends Callable> {
-  /** @deprecated A start takes only the function's arguments. Give its options to `with`. */
-  start(...args: WithMisplacedOptions<Parameters<Function>>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
-  /**
-   * Starts a run that outlives this process and the one that executes it. It is on disk when this resolves. If a run of
-   * this function with these arguments has the key already, that run is returned, and `isNew` is false.
-   * @throws CardumenError `run-exists` if another run has the key; `name-invalid`, `cannot-travel`, `module-failed`.
-   */
-  start(...args: Parameters<Function>): Promise<StartedRun<Awaited<ReturnType<Function>>>>
-  /** Starts a run for each item, with the item as its argument. It holds about a thousand items at a time, however many there are. */
-  startMany: StartMany<Function>
-  /** For a start, `signal` and `timeoutMs` only limit the wait until the run is stored. */
-  with(options: RemoteCallOptions & StartOptions & Foreign<'startOptions'>): DurableFunction<Function>
-}
 
 /** The options of `RunHandle.events`. */
 export interface EventsOptions {

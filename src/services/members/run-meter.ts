@@ -4,8 +4,8 @@ import { GarbageFreeSet } from '../../base/garbage-free-set.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import type { Clock } from '../../platform/clock.ts'
 import { detachedWork } from '../../platform/processes.ts'
-import { workModuleOf } from '../../platform/work-targets.ts'
-import type { Execution, RunningBody } from '../../platform/journal.ts'
+import type { RunningBody } from '../../platform/running-job.ts'
+import { workModuleOf } from '../../platform/work-modules.ts'
 
 /** The upper bounds of the histograms' buckets: 5 ms to a day. One more bucket has the rest. */
 export const durationBoundsMs: readonly number[] = [
@@ -75,7 +75,7 @@ export interface RunningStep extends RunningBody {
 }
 
 interface Executed {
-  readonly execution: Execution
+  readonly execution: { runningBodies?(): Promise<readonly RunningBody[]> }
   readonly run: { readonly key: string; readonly row: MeteredRun }
   readonly beganMs: number
 }

@@ -12,7 +12,7 @@ import type { FileStat } from '../files/interface.ts'
 import { blockBytes } from '../members/content-operations.ts'
 import { checkTarget, resourceIs, type Resources, type ResourceUse } from '../naming/resources/client.ts'
 import { mayBeFile } from '../naming/file-objects.ts'
-import type { System } from '../system.ts'
+import type { System } from '../durable/system-type.ts'
 import { type Reads, readsOf, WritableFile, type Writes, writesOf } from './backings.ts'
 import { describeSegment } from './inspect.ts'
 import {

@@ -10,6 +10,7 @@ import type { LazyBundleFiles, OpenBundle, PinnedArchive } from '../../../platfo
 import type { Project } from '../../../platform/project.ts'
 import type { Contents } from '../../contents/client.ts'
 import { retentionOf } from '../../contents/interface.ts'
+import type { BundlePacker } from '../../durable/module-code.ts'
 import { type BundleReference, cannotSend } from './interface.ts'
 
 /** This row never exists, so the archive is kept only for the ten minutes that any new value gets. */
@@ -31,7 +32,7 @@ export interface BundleEnvironment {
   readonly project?: Project
 }
 
-export class Bundles {
+export class Bundles implements BundlePacker {
   readonly #member: Member
   readonly #contents: Contents
   readonly #files: LazyBundleFiles | undefined

@@ -23,7 +23,7 @@ import {
   jobRequestOf,
   type ToReplayer,
 } from '../../../platform/execution-messages.ts'
-import { JobExecution, type RunJob } from './execution.ts'
+import { JobExecution, type RunJob } from '../../durable/job-execution.ts'
 import type { Execution, ExecutionEvents, ExecutionRequest } from '../../../platform/journal.ts'
 import type { Project } from '../../../platform/project.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'

@@ -17,7 +17,8 @@ import type { Member } from '../../../kernel/member.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { type Address, type MemberId, memberOf } from '../../../base/identifiers.ts'
 import type { Random } from '../../../base/random.ts'
-import { Run, runName } from '../interface.ts'
+import { Run } from '../interface.ts'
+import { runName } from '../../durable/module-code.ts'
 import { JobChannel, type ReportedLoad, type RunService } from './job-channel.ts'
 
 /** More free memory than this does not make a member more suitable. */

@@ -4,7 +4,7 @@ import { messageOf } from '../../../base/thrown.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { Bundles } from '../bundles/client.ts'
 import { type BundleReference, cannotSend } from '../bundles/interface.ts'
-import type { ExpectedVersion } from './expected-version.ts'
+import type { ExpectedVersion } from '../../durable/expected-version.ts'
 import type { JobServer } from './job-servers.ts'
 
 /** After this long, single calls try the host's own copy again, which may have been put right. A map never does. */

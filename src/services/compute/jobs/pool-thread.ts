@@ -8,7 +8,7 @@ import type { OutputKind } from '../../../platform/running-job.ts'
 import { executionsMax, jobsPerWorkerMax, type WantedOutput } from '../../../platform/workers.ts'
 import type { Blocker, JobStatus, JobWorker, WorkerEvents, WorkerExit } from '../../../platform/workers.ts'
 import { assert } from '../../../base/assert.ts'
-import type { PoolRun } from './execution.ts'
+import type { PoolRun } from '../../durable/job-execution.ts'
 import type { Lane } from './suspects.ts'
 
 /** A job in the pool. Its owner needs it to call `abandon`. */

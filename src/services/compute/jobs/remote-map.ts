@@ -11,10 +11,8 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import { type Hold, holdSource } from '../../../base/held-source.ts'
 import { checkCount } from '../../../base/option-checks.ts'
 import { type Signal, signalSource } from '../../../base/signal.ts'
+import type { Items } from '../../durable/start-target.ts'
 import type { Interruptions } from './remote-call.ts'
-
-/** The inputs of a `map`. */
-export type Items<Item> = Iterable<Item> | AsyncIterable<Item>
 
 /** How far results may run ahead of their reader, in multiples of the concurrency. */
 const windowFactor = 4

@@ -5,18 +5,14 @@
  * only the member that loads the module knows what it exports. The exception is `then`, which is undefined, so that the
  * object can be returned from an async function.
  */
-import type { KnownSchema } from '../../../base/accepted-values.ts'
 import { type GeneratorCall, type IfGenerator, type ItemOf, iterable } from '../../../base/generator-call.ts'
 import { functionsByName, unlessPrinted } from '../../../base/logged.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { startMany } from '../../../platform/start-many.ts'
 import { targetKey } from '../../../platform/work-targets.ts'
-import type { Defaults } from '../../../platform/run-defaults.ts'
+import type { Callable, Items, RemoteTarget } from '../../durable/start-target.ts'
 import type { Allocation } from './allocator.ts'
-import type { Items, MapOptions, RemoteMap } from './remote-map.ts'
-
-/** Any function. */
-export type Callable = (...args: never[]) => unknown
+import type { MapOptions, RemoteMap } from './remote-map.ts'
 
 /** The functions of a module, as jobs. */
 export type RemoteModule<Module> = {
@@ -107,16 +103,4 @@ function remoteFunction(caller: FunctionCaller, name: string): RemoteFunction<(.
     startMany: (items: Items<unknown>, optionsOf?: () => object) => startMany(caller, target, items, optionsOf),
     with: (options: RemoteCallOptions) => remoteFunction(caller.with(options), name),
   })
-}
-
-export interface RemoteTarget {
-  readonly url: string
-  readonly functionName: string
-  /** Those of `import` and `with`. Durable runs read further ones. */
-  readonly options: Omit<RemoteCallOptions, 'idempotent'>
-  /** Set for a function of a work that is defined here. */
-  readonly defaults?: Defaults | undefined
-  readonly middleware?: { carry?(): unknown } | undefined
-  /** Of the list of arguments, if the function is `checked`. */
-  readonly schema?: KnownSchema | undefined
 }

@@ -12,7 +12,7 @@ import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Instant } from '../../../base/identifiers.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { ExecutionRequest } from '../../../platform/journal.ts'
-import type { PoolRun } from './execution.ts'
+import type { PoolRun } from '../../durable/job-execution.ts'
 
 /** The threads that may run a job: the ordinary ones, those for suspects, a new one for it alone, or its function's. */
 export type Lane = 'shared' | 'spread' | 'alone' | `reserved for ${string}`

@@ -18,7 +18,7 @@ import {
 } from '../../../kernel/service.ts'
 import type { Contents } from '../../contents/client.ts'
 import type { Resources, ResourceTarget } from '../../naming/resources/client.ts'
-import type { System } from '../../system.ts'
+import type { System } from '../system-type.ts'
 import type { PlannedStart, Starts } from '../runs/client.ts'
 import { type Call, operationsOf } from './operation-checks.ts'
 import type { Alarms } from './rows.ts'

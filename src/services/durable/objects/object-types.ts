@@ -5,7 +5,7 @@ import type { Duration, PointInTime } from '../../../base/temporal.ts'
 import type { Capability } from '../../../kernel/capabilities/capability.ts'
 import type { CloseOptions } from '../../../kernel/closing-time.ts'
 import type { CallOptions, Checked, Given, ObjectService, Operations } from '../../../kernel/service.ts'
-import type { System } from '../../system.ts'
+import type { System } from '../system-type.ts'
 
 /** What an owner implements: one function for each operation. */
 export type ObjectHandlers<Ops extends Operations, Schema extends StandardSchemaV1> = {

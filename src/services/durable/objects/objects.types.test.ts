@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { type Client, defineService, type Handlers, type Operations, type Service } from '../../../kernel/service.ts'
 import type { Served, ServeOptions } from '../../../kernel/serving.ts'
 import type { System } from '../../system.ts'
-import type { DurableFunction } from '../run-types.ts'
+import type { DurableFunction } from '../../compute/jobs/durable-module.ts'
 import type { ObjectHandlers } from './object-types.ts'
 
 const schema = z.object({ balance: z.number().default(0) })

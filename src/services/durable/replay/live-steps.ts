@@ -18,12 +18,12 @@ import type { JournalWriter } from './journal-writer.ts'
 import {
   type Arrival,
   type RunHistory,
-  type RunningBody,
   type RunOrigin,
   type StepEntry,
   type StepIdentity,
   spareSuffix,
 } from '../../../platform/journal.ts'
+import type { RunningBody } from '../../../platform/running-job.ts'
 import { attemptTimedOut, type FromReplayer, type Timing } from '../../../platform/execution-messages.ts'
 import type { HasOutput } from '../../../platform/run-output.ts'
 import type { Origin } from './output-writer.ts'
@@ -45,7 +45,7 @@ import type { StepErrors } from './step-errors.ts'
 import type { Located } from './step-locations.ts'
 import { inputAcceptedAtOnce } from './checked-arguments.ts'
 import { type AttemptFacts, attemptFactsKey, outsideSteps, type StepContext } from './step.ts'
-import type { System } from '../../system.ts'
+import type { System } from '../system-type.ts'
 
 const bodiesReportedMax = 8
 const causesMax = 8

@@ -37,7 +37,7 @@ import {
 } from '../../../platform/journal.ts'
 import { overtimeMs } from '../../../platform/running-job.ts'
 import type { TraceContext } from '../../../platform/tracer.ts'
-import type { System } from '../../system.ts'
+import type { System } from '../system-type.ts'
 import { cancellationId, hasEffect, idOf, outcomeKeyOf } from '../journal/entries.ts'
 import { RecordedSteps } from './recorded-steps.ts'
 import { AttemptTimer } from './attempt-timer.ts'

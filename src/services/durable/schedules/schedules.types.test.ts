@@ -1,6 +1,6 @@
 /** Which functions and arguments the compiler accepts for a schedule. */
 import type { System } from '../../system.ts'
-import type { DurableModule } from '../run-types.ts'
+import type { DurableModule } from '../../compute/jobs/durable-module.ts'
 import type { Planned } from './interface.ts'
 
 interface Mail {

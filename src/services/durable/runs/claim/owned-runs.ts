@@ -24,7 +24,7 @@ import {
   type RunPart,
   runsPerClaimMax,
 } from '../../../../platform/run-store.ts'
-import { workModuleOf } from '../../../../platform/work-targets.ts'
+import { workModuleOf } from '../../../../platform/work-modules.ts'
 import { executionsMax } from '../../../../platform/workers.ts'
 import { encodeRow } from '../../../../store/row-formats.ts'
 import { isWorkPaused, onWorkPauseChanged } from '../../../members/work-pause.ts'

@@ -18,11 +18,10 @@ import { inUseMark } from '../../../../kernel/ports/server-rows.ts'
 import { settlesWithin } from '../../../../kernel/sleep.ts'
 import type { Cancel } from '../../../../platform/clock.ts'
 import type { Execute } from '../../../../platform/journal.ts'
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 import { request } from '../../../../store/engine-request.ts'
 import type { Retry } from '../../../../store/retry.ts'
-import type { Bundles } from '../../../compute/bundles/client.ts'
-import { runName, type Threads } from '../../../compute/interface.ts'
+import { type BundlePacker, runName, type Threads } from '../../module-code.ts'
 import { durableFeature, modulePrefix } from './interface.ts'
 import type { Code, LocalWork, OfferedCode } from './code.ts'
 import { Declarer } from './declarer.ts'
@@ -39,7 +38,7 @@ const filesPollMs = 2_000
 const publishMsMax = 30_000
 
 export interface OfferOptions {
-  readonly bundles: Bundles
+  readonly bundles: BundlePacker
   readonly versions: Versions
   readonly workers: KnownWorkers
   readonly warnings: { warnOnce(subject: string, text: string): void; onMissing(module: string): void } | undefined

@@ -2,7 +2,7 @@
 import type { CardumenError } from '../../../../base/cardumen-error.ts'
 import type { Execute, RunHistory } from '../../../../platform/journal.ts'
 import type { RunDeclaration } from '../../../../platform/run-defaults.ts'
-import type { ExpectedVersion } from '../../../compute/client.ts'
+import type { ExpectedVersion } from '../../expected-version.ts'
 import type { FailedRun, WorkRun } from '../../replay/step.ts'
 import type { OwedUndo } from '../../run-types.ts'
 import type { Reserve } from './held-job-reserve.ts'

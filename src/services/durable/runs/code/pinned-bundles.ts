@@ -14,8 +14,7 @@ import { sleep } from '../../../../kernel/sleep.ts'
 import type { Entry } from '../../../../platform/engine.ts'
 import type { Execute } from '../../../../platform/journal.ts'
 import type { Retry } from '../../../../store/retry.ts'
-import type { Bundles } from '../../../compute/bundles/client.ts'
-import type { BundleThreads, Threads } from '../../../compute/interface.ts'
+import type { BundlePacker, BundleThreads, Threads } from '../../module-code.ts'
 import {
   bundleKeyOf,
   bundleOf,
@@ -46,7 +45,7 @@ type LocalFiles = Pick<Code, 'url' | 'version'>
 
 interface Parts {
   readonly member: Member
-  readonly bundles: Bundles
+  readonly bundles: BundlePacker
   readonly workers: KnownWorkers
   readonly host: string | undefined
   readonly isConfined: boolean
@@ -155,7 +154,7 @@ export class PinnedBundles {
   }
 
   /** Loads the bundle once as a test, so that a missing file is noticed now and not after the next deployment. */
-  async #pack(module: string, { url, version }: LocalFiles): ReturnType<Bundles['packPinned']> {
+  async #pack(module: string, { url, version }: LocalFiles): ReturnType<BundlePacker['packPinned']> {
     const packed = await this.#parts.bundles.packPinned(url)
     if ('obstacle' in packed) return packed
     const { digest, bytes } = packed

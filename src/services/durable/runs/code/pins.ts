@@ -2,7 +2,7 @@
  * What a pin means for a run. The owner writes it before the function's first body, when the thread has found the mark.
  * From then on only that version executes the run: a member that has it, or else its bundle (`pinned-bundles.ts`).
  */
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 import type { Pin } from '../state/rows.ts'
 import { versionText } from './release-order.ts'
 

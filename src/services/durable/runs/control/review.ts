@@ -5,7 +5,7 @@
  * A verdict is that of the code under which the run ended, and newer code may call the obstacle `repeatable`. In a *review*
  * a worker replays the ended run, as for an operator's undos but with none to run, and stores its own verdict.
  */
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
 import { newestOf } from '../decide/routing.ts'

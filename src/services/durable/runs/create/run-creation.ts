@@ -13,7 +13,7 @@ import { delayMsOf, type JobSettings } from '../../../../platform/job-options.ts
 import { type OnConflict, type RunDeclaration, resolveStored } from '../../../../platform/run-defaults.ts'
 import { rowNameOf } from '../../../../platform/run-store.ts'
 import { runSpan, type TraceContext } from '../../../../platform/tracer.ts'
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 import type { Participant } from '../../../../store/participant.ts'
 import type { Values } from '../../../contents/client.ts'
 import type { StoredValue } from '../../../contents/interface.ts'

@@ -6,7 +6,7 @@
  */
 import type { Address } from '../../../../base/identifiers.ts'
 import type { RunDeclaration } from '../../../../platform/run-defaults.ts'
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 
 /** The version of one module that a member has. It is stored: fields may be added, never renamed. */
 export interface LiveCode {

@@ -4,7 +4,7 @@
  * the result, since there may be no worker.
  */
 import { outcomeOfCancellation } from '../../../../platform/execution-messages.ts'
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 import { inlineBytesMax } from '../../../contents/interface.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
 import { noChange, readyToCleanUp, type RunChange, together, updateOf } from '../state/run-transactions.ts'

@@ -11,7 +11,7 @@ import { attempt } from '../../../../base/thrown.ts'
 import type { Engine } from '../../../../platform/engine.ts'
 import { keyOfText } from '../../../../platform/run-keys.ts'
 import type { StagedRow, Staging } from '../../../../platform/staging.ts'
-import { workModuleOf } from '../../../../platform/work-targets.ts'
+import { workModuleOf } from '../../../../platform/work-modules.ts'
 import { carriedStaging } from '../../../../store/carried-staging.ts'
 import type { WriteGuard } from '../../../../store/engine-request.ts'
 import {

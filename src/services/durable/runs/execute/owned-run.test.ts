@@ -8,7 +8,8 @@ import { memberScenario } from '../../../../simulator/members/member-scenario.ts
 import type { World } from '../../../../simulator/members/world.ts'
 import type { ModuleSurroundings } from '../../../../simulator/running/virtual-worker.ts'
 import type { System } from '../../../system.ts'
-import type { DurableModule, RunHandle } from '../../run-types.ts'
+import type { RunHandle } from '../../run-types.ts'
+import type { DurableModule } from '../../../compute/jobs/durable-module.ts'
 import { partsBelow } from '../state/run-parts.ts'
 
 async function workModule({ durableStep, clock, computer }: ModuleSurroundings, log: string[]) {

@@ -1,7 +1,7 @@
 /** Describes a start or a message that TypeScript has staged, in the terms in which a program would repeat it. */
 import { decode } from '../../../../base/codec/codec.ts'
 import { priorityOf, backoffOf } from '../../../../platform/job-options.ts'
-import { workNameOf } from '../../../../platform/work-targets.ts'
+import { workNameOf } from '../../../../platform/work-modules.ts'
 import type { Message } from '../wait/spare-messages.ts'
 import type { StagedMessage, StagedStart } from './staged-runs.ts'
 

@@ -3,7 +3,7 @@
  * a count of its own, which stops a run only if it does not fit into the calls of `workOff`.
  */
 import { detachedWork } from '../../../../platform/processes.ts'
-import { workModuleOf } from '../../../../platform/work-targets.ts'
+import { workModuleOf } from '../../../../platform/work-modules.ts'
 import { hasEnded, isUntouched, journalEndOf, type RunRow } from './rows.ts'
 
 export const crashesDefault = 5

@@ -4,7 +4,7 @@
  * Each job carries one digest of it. A thread that has something else answers with what it found, and this side names
  * the file. Single calls on one machine expect nothing, since caller and server read the same disk.
  */
-import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
+import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
 import {
   anyDigest,
   type FoundCode,
@@ -12,7 +12,7 @@ import {
   noDigest,
   type Project,
   termsText,
-} from '../../../platform/project.ts'
+} from '../../platform/project.ts'
 
 export interface Difference {
   readonly file: string

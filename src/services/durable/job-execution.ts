@@ -5,12 +5,12 @@
  * The run is then suspended and due at once, and its next execution deals with the timeout or the cancellation. If
  * another job blocks the thread, the run is lost instead, so that its step keeps the attempt.
  */
-import { encode } from '../../../base/codec/codec.ts'
-import { settlesWithin } from '../../../kernel/sleep.ts'
-import { afterAnyDelay, type Cancel, type Clock } from '../../../platform/clock.ts'
-import { SteppedTimeout } from '../../../platform/stepped-timeout.ts'
-import { overtimeMs } from '../../../platform/running-job.ts'
-import type { JobReply } from '../../../platform/workers.ts'
+import { encode } from '../../base/codec/codec.ts'
+import { settlesWithin } from '../../kernel/sleep.ts'
+import { afterAnyDelay, type Cancel, type Clock } from '../../platform/clock.ts'
+import { SteppedTimeout } from '../../platform/stepped-timeout.ts'
+import { overtimeMs, type RunningBody } from '../../platform/running-job.ts'
+import type { JobReply } from '../../platform/workers.ts'
 import type {
   Arrival,
   AttemptLimit,
@@ -21,11 +21,10 @@ import type {
   ExecutionEvents,
   ExecutionRequest,
   ReplayEnd,
-  RunningBody,
   RunOrigin,
   Suspension,
   TimeLeft,
-} from '../../../platform/journal.ts'
+} from '../../platform/journal.ts'
 import {
   attemptTimedOut,
   attemptTimerId,
@@ -35,7 +34,7 @@ import {
   replayEndOf,
   type Timing,
   type ToReplayer,
-} from '../../../platform/execution-messages.ts'
+} from '../../platform/execution-messages.ts'
 
 /** The time in which a run that is already cancelled must get a thread, load its module and replay its journal. */
 const cancelledReplayMsMax = 30_000
