@@ -11,7 +11,7 @@ import { basename, dirname, join, parse } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { cycleViolations } from './import-cycles.ts'
-import { entryPoints, folderOf, folders, innerLayers, isTest, type Layer, layerOf, layers } from './layers.ts'
+import { entryPoints, folderOf, folders, innerLayers, isTest, type Layer, layerOf, layers, products } from './layers.ts'
 import { importsOf, type SourceFile, sourceFiles } from './source-files.ts'
 
 /** Returns one sentence per violation under the root, each with its file; empty if there are none. */
@@ -28,7 +28,7 @@ export function boundaryViolations(root: string): readonly string[] {
 
 /** The files that every folder of a kind may have. Their folder says what they are about. */
 const standardParts: readonly RegExp[] = [
-  /^src\/services\/.+\/(?:interface|client|server|inspect|rows)\.ts$/,
+  /^src\/(?:core|coordination|work|files|compute)\/(?!node\/)(?:.+\/)?(?:interface|client|server|inspect|rows)\.ts$/,
   /^src\/protocols\/[^/]+\/(?:messages|state|invariants)\.ts$/,
   /^src\/lab\/[^/]+\/(?:subject|problem)\.ts$/,
   // The entry point `cardumen/client`.
@@ -69,10 +69,12 @@ function layerComplaint(layer: Layer, path: string, target: string): string | un
   )
 }
 
+/** Each folder inside these must have its own place in the order. */
+const fullyListed = ['core', 'coordination', 'work', 'files', 'system', 'cli']
+
 function orderComplaint(path: string, target: string): string | undefined {
   const [own, other] = [folderOf(path), folderOf(target)]
-  if ((own === 'services' || own === 'cli') && path.split('/').length > 3)
-    return 'its folder is missing in scripts/layers.ts'
+  if (fullyListed.includes(own ?? '') && path.split('/').length > 3) return 'its folder is missing in scripts/layers.ts'
   const rankOf = (folder: string | undefined): number =>
     folder === undefined ? folders.length : folders.indexOf(folder)
   return rankOf(other) > rankOf(own) ? `${own} may not import ${other ?? 'an entry point'} (${target})` : undefined
@@ -100,27 +102,30 @@ function packageComplaint(layer: Layer, target: string): string | undefined {
 
 /** A protocol must not import another, nor an engine. */
 function neighbourComplaint(layer: Layer, path: string, target: string): string | undefined {
-  if ((layer.name !== 'protocols' && layer.name !== 'engines') || !target.startsWith(layer.folder)) return undefined
-  const [own, other] = [subfolderOf(layer, path), subfolderOf(layer, target)]
+  if ((layer.name !== 'protocols' && layer.name !== 'engines') || !layer.files.test(target)) return undefined
+  const [own, other] = [subfolderOf(path), subfolderOf(target)]
   if (own === other || other === undefined) return undefined
   return `${layer.name}/${own ?? ''} may not import ${layer.name}/${other} (${target})`
 }
 
 /** These connect the services of a member, and export them. */
-const connectsServices = /^src\/(?:services\/)?[^/]+$/
-/** What the services of a family share, the journal and the replayer, which have no rows, and the files through which a service is used or started. */
-const isOpen =
-  /^src\/services\/(?:(?:members|naming|durable|durable\/journal|durable\/replay)\/)?[^/]+$|\/(?:interface|client|inspect|programs\/exec|(?:keeper|network|user-processes|work)\/server)\.ts$/
+const connectsServices = /^src\/(?:system\/)?[^/]+$/
+/** Any file may import the code that services share, and the files through which a service is used or started. */
+const openFiles: readonly RegExp[] = [
+  /^src\/(?:core|core\/members|core\/naming|work|system)\/[^/]+$/,
+  /^src\/(?:core\/store|work\/model|work\/journal|work\/replay)\//,
+  /\/(?:interface|client|inspect|programs\/exec|(?:keeper|network|user-processes|functions)\/server)\.ts$/,
+]
 
 /** Only a service knows its keys and rows. */
 function serviceComplaint(path: string, target: string): string | undefined {
-  if (!target.startsWith('src/services/') || folderOf(path) === folderOf(target)) return undefined
-  if (isOpen.test(target) || connectsServices.test(path)) return undefined
+  if (layerOf(target) !== products || folderOf(path) === folderOf(target)) return undefined
+  if (openFiles.some((open) => open.test(target)) || connectsServices.test(path)) return undefined
   return `only interface.ts, client.ts and inspect.ts of a service may be imported (${target})`
 }
 
-function subfolderOf(layer: Layer, path: string): string | undefined {
-  const rest = path.slice(layer.folder.length).split('/')
+function subfolderOf(path: string): string | undefined {
+  const rest = path.split('/').slice(2)
   return rest.length > 1 ? rest[0] : undefined
 }
 
@@ -133,23 +138,17 @@ function outsideComplaint(path: string, target: string): string | undefined {
 }
 
 function configurationViolations(root: string, files: readonly SourceFile[]): readonly string[] {
-  const existing = layers.filter((layer) => files.some((file) => file.path.startsWith(layer.folder)))
-  const expected = existing.map((layer) => ({ layer, file: `${layer.folder}tsconfig.json` }))
-  return [
-    ...expected.flatMap(({ layer, file }) => configurationComplaints(root, file, layer, existing)),
-    ...configurationComplaints(root, 'src/tsconfig.json', entryPoints, existing),
-  ]
+  const existing = layers.filter((layer) => files.some((file) => layer.files.test(file.path)))
+  return [...existing, entryPoints].flatMap((layer) => configurationComplaints(root, layer, existing))
 }
 
-function configurationComplaints(
-  root: string,
-  file: string,
-  layer: Layer,
-  existing: readonly Layer[],
-): readonly string[] {
-  if (!existsSync(join(root, file))) return [`${file}: missing, so ${layer.folder} is not compiled`]
+function configurationComplaints(root: string, layer: Layer, existing: readonly Layer[]): readonly string[] {
+  const file = layer.project
+  if (!existsSync(join(root, file))) return [`${file}: missing, so the layer ${layer.name} is not compiled`]
   const text = readFileSync(join(root, file), 'utf8')
-  const references = [...text.matchAll(/"path":\s*"([^"]+)"/g)].map((match) => (match[1] ?? '').replace(/^\.\.?\//, ''))
+  const references = [...text.matchAll(/"path":\s*"\.\.?\/(?:tsconfig\.)?([^"]+?)(?:\.json)?"/g)].map(
+    ([, name = '']) => name,
+  )
   const exists = (name: string): boolean => existing.some((each) => each.name === name)
   const tooMany = references
     .filter((name) => !layer.mayImport.includes(name))

@@ -28,12 +28,12 @@ const starts: readonly Readonly<Record<string, string>>[] = [
   {
     member: 'src/cardumen.ts',
     engine: 'src/engines/sqlite/writer-thread.ts',
-    job: 'src/node/jobs/job-worker-main.ts',
+    job: 'src/compute/node/jobs/job-worker-main.ts',
     threads: 'src/threads.ts',
   },
-  { durable: 'src/services/wiring.ts', daemon: 'src/cli/daemon.ts', command: 'src/cli/command-line.ts' },
+  { durable: 'src/system/wiring.ts', daemon: 'src/cli/daemon.ts', command: 'src/cli/command-line.ts' },
   {
-    replay: 'src/services/durable/replay/first-call.ts',
+    replay: 'src/work/replay/first-call.ts',
     postgres: 'src/engines/postgres/postgres-engine.ts',
     borrowed: 'src/engines/postgres/lending/borrowed-engine.ts',
   },
@@ -45,7 +45,7 @@ const starts: readonly Readonly<Record<string, string>>[] = [
  * commands' chunk for that, nor one on etcd the chunk of PostgreSQL.
  */
 const neverMerged =
-  /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version|socket-folder|sibling-module)|node\/(?:mount\/|hosts\/listen-on-host)|threads\/|engines\/waiting-writes)/
+  /^src\/(?:[^/]+$|os\/(?:compile-cache|node-version|socket-folder|sibling-module)|files\/node\/mount\/|core\/node\/hosts\/listen-on-host|threads\/|engines\/waiting-writes)/
 
 /** Every member on PostgreSQL has this thread, which would use little of the chunks that it imports. */
 const leaseThread = 'src/engines/postgres/lease-thread.ts'

@@ -1,5 +1,5 @@
 /**
- * Counts the functions of `src/services/durable/` that one queued run of two steps executes: `node scripts/count-path.ts`.
+ * Counts the functions of `src/work/` that one queued run of two steps executes: `node scripts/count-path.ts`.
  *
  * One process starts the run, executes it and awaits its result, on SQLite. V8's coverage counts closures too.
  */
@@ -33,6 +33,6 @@ for (const title of ['the first run of a queue', 'a later run']) {
 
 async function countSinceLast(): Promise<number> {
   const { result } = await session.post('Profiler.takePreciseCoverage')
-  const functions = result.filter(({ url }) => url.includes('/services/durable/')).flatMap((file) => file.functions)
+  const functions = result.filter(({ url }) => url.includes('/src/work/')).flatMap((file) => file.functions)
   return functions.filter(({ ranges }) => (ranges[0]?.count ?? 0) > 0).length
 }

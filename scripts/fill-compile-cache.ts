@@ -14,9 +14,9 @@ import { thoroughFiles } from './thorough-files.ts'
 import { root } from './tools.ts'
 
 const inProcesses =
-  /^(?:test|src\/(?:threads|os|node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$|^scripts\/test-/
+  /^(?:test|src\/(?:threads|os|\w+\/node))\/(?:.*\/)?fixtures\/|-(?:main|thread|work)\.ts$|^src\/[\w-]+\.ts$|^scripts\/test-/
 const inThreads =
-  /^(?:src\/threads|test\/threads|test\/compute)\/(?:.*\/)?fixtures\/|^src\/(?:threads|node\/jobs|engines\/sqlite)\/.*-(?:main|thread|work)\.ts$/
+  /^(?:src\/threads|test\/threads|test\/compute)\/(?:.*\/)?fixtures\/|^src\/(?:threads|compute\/node\/jobs|engines\/sqlite)\/.*-(?:main|thread|work)\.ts$/
 
 export async function compileAll(paths: readonly string[]): Promise<void> {
   for (const path of paths) {

@@ -61,20 +61,19 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/console/run-filter.test.ts': 'A bulk change in two consoles; the gate searches and changes runs in one.',
   'test/console/traces.test.ts': 'The view Traces with files and seeds; the gate opens an exported trace.',
   'test/console/waits.test.ts': 'The view Waits; the gate finds a deadlock among the problems.',
-  'test/contents/database-copies.test.ts': 'Copies of a database with a bucket; the gate has the commands for copies.',
-  'test/contents/large-runs.test.ts': 'Large values through damage and migrations; the gate does that with files.',
   'test/coordination/groups-on-hosts.test.ts': 'A group on two hosts; the gate has groups of processes.',
+  'test/core/contents/database-copies.test.ts':
+    'Copies of a database with a bucket; the gate has the commands for copies.',
+  'test/core/contents/large-runs.test.ts': 'Large values through damage and migrations; the gate does that with files.',
+  'test/core/members/metrics/history.test.ts': 'The stored history of metrics in depth; the gate draws charts from it.',
+  'test/core/members/platforms.test.ts': 'What hosting platforms do to a worker; the gate freezes workers on demand.',
+  'test/core/members/rejoining.test.ts':
+    'Real processes that lose their lease; the gate simulates them, and stops hosts.',
+  'test/core/members/small-container.test.ts': "Node under the kernel's limit of memory; the gate reads such limits.",
   'test/course/solutions-mutated.test.ts': 'Bugs in the solutions, for the grader.',
   'test/course/stored-state.test.ts': 'Bugs in what the solutions store, for the grader.',
   'test/documents/last-manual.test.ts': "The programs of the last manual; the gate runs those of today's.",
   'test/documents/learn/course.test.ts': "The course's experiments; the gate runs each algorithm of the lab.",
-  'test/durable/controls-on-etcd.test.ts': 'Controls on etcd; the gate has them on PostgreSQL and in the simulator.',
-  'test/durable/neighbours.test.ts': 'Bad jobs on a real thread; the gate simulates them.',
-  'test/durable/object-state.test.ts': 'A deployment after a killed owner; the gate kills and stops owners of objects.',
-  'test/durable/queue-owner.test.ts':
-    'A killed or busy owner of a queue; the gate kills workers, and has the model of queues.',
-  'test/durable/sql-starts-in-operation.test.ts': 'Migration, failover and pg_cron; the gate has calls from SQL.',
-  'test/durable/work-off-processes.test.ts': 'Frozen workers on each engine; the gate freezes those of an application.',
   'test/engines/background-tasks.test.ts':
     'The cost of background tasks in a large state; the gate checks the cost of a job.',
   'test/engines/postgres-login.test.ts': 'Tokens, certificates and several hosts; the gate logs in with a URL.',
@@ -119,10 +118,6 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/hosts/time-slices.test.ts': 'Time slices when a daemon dies; the gate lets two gangs of MPI take turns.',
   'test/hosts/tuples-and-networks.test.ts': 'Three examples on three hosts; the gate serves TCP, and lends a host.',
   'test/hosts/unreachable.test.ts': 'A host behind NAT; the gate simulates members that cannot be dialled.',
-  'test/members/metrics/history.test.ts': 'The stored history of metrics in depth; the gate draws charts from it.',
-  'test/members/platforms.test.ts': 'What hosting platforms do to a worker; the gate freezes workers on demand.',
-  'test/members/rejoining.test.ts': 'Real processes that lose their lease; the gate simulates them, and stops hosts.',
-  'test/members/small-container.test.ts': "Node under the kernel's limit of memory; the gate reads such limits.",
   'test/package/agent-providers.test.ts': "Each model provider's package; the gate runs steps and streams.",
   'test/package/agent-template.test.ts': "The AI SDK in the agent's template; the gate runs the other templates.",
   'test/package/apps.test.ts': 'Next.js, Vite, NestJS and Hono; the gate runs the tutorials.',
@@ -152,6 +147,13 @@ export const outsideGate: Readonly<Record<string, string>> = {
   'test/threads/matrix-kills.test.ts': 'Random kills in further primitives; the gate has those of matrix-death.',
   'test/threads/processes/matrix.test.ts':
     'Each primitive across processes with each end of a wait; the gate shares primitives.',
+  'test/work/controls-on-etcd.test.ts': 'Controls on etcd; the gate has them on PostgreSQL and in the simulator.',
+  'test/work/neighbours.test.ts': 'Bad jobs on a real thread; the gate simulates them.',
+  'test/work/object-state.test.ts': 'A deployment after a killed owner; the gate kills and stops owners of objects.',
+  'test/work/queue-owner.test.ts':
+    'A killed or busy owner of a queue; the gate kills workers, and has the model of queues.',
+  'test/work/sql-starts-in-operation.test.ts': 'Migration, failover and pg_cron; the gate has calls from SQL.',
+  'test/work/work-off-processes.test.ts': 'Frozen workers on each engine; the gate freezes those of an application.',
   'test/year/year.test.ts': 'The yearly tasks in a row; the gate restores, migrates and replaces keys separately.',
 }
 

@@ -48,12 +48,12 @@ export const typePlants: readonly Plant[] = [
   importing('src/base/planted-up.ts', 'src/kernel/planted-target.ts', notReferenced),
   importing('src/protocols/planted/planted-up.ts', 'src/platform/planted-target.ts', notReferenced),
   importing('src/platform/planted-up.ts', 'src/kernel/planted-target.ts', notReferenced),
-  importing('src/kernel/planted-up.ts', 'src/services/planted/interface.ts', notReferenced),
-  importing('src/kernel/planted-real.ts', 'src/node/planted-target.ts', notReferenced),
-  importing('src/services/planted/planted-engine.ts', 'src/engines/planted-target.ts', notReferenced),
+  importing('src/kernel/planted-up.ts', 'src/core/planted/interface.ts', notReferenced),
+  importing('src/kernel/planted-real.ts', 'src/system/node/planted-target.ts', notReferenced),
+  importing('src/system/planted/planted-engine.ts', 'src/engines/planted-target.ts', notReferenced),
   importing('src/os/planted-up.ts', 'src/kernel/planted-target.ts', notReferenced),
   importing('src/simulator/planted-up.ts', 'src/lab/planted-target.ts', notReferenced),
-  importing('src/engines/planted-up.ts', 'src/node/planted-target.ts', notReferenced),
+  importing('src/engines/planted-up.ts', 'src/system/node/planted-target.ts', notReferenced),
   plant(
     'a Node module in a pure layer',
     'src/kernel/planted-node.ts',
@@ -63,7 +63,7 @@ export const typePlants: readonly Plant[] = [
   plant('a Node type in a pure layer', 'src/platform/planted-type.ts', 'export type Bytes = Buffer', 'TS2591'),
   plant(
     'a Node global in a pure layer',
-    'src/services/planted/planted-global.ts',
+    'src/system/planted/planted-global.ts',
     'export const now = process.hrtime.bigint()',
     'TS2591',
   ),
@@ -150,7 +150,7 @@ export const lintPlants: readonly Plant[] = [
   ),
   plant(
     'a clock in each pure layer',
-    'src/services/planted/planted-clock.ts',
+    'src/system/planted/planted-clock.ts',
     'export const planted = Date.now()',
     'no-restricted-globals',
   ),
@@ -174,7 +174,7 @@ export const lintPlants: readonly Plant[] = [
   ),
   plant(
     'a promise that is never awaited',
-    'src/node/planted-floating.ts',
+    'src/system/node/planted-floating.ts',
     'export async function planted(): Promise<void> {}\n\nplanted()',
     'no-floating-promises',
   ),
@@ -190,21 +190,21 @@ export const lintPlants: readonly Plant[] = [
     "export function planted(kind: 'one' | 'two'): void {\n  switch (kind) {\n    case 'one':\n      break\n  }\n}",
     'switch-exhaustiveness-check',
   ),
-  plant('any', 'src/node/planted-any.ts', 'export const planted: any = 1', 'no-explicit-any'),
+  plant('any', 'src/system/node/planted-any.ts', 'export const planted: any = 1', 'no-explicit-any'),
   plant(
     'a default export',
-    'src/node/planted-default.ts',
+    'src/system/node/planted-default.ts',
     'const planted = 1\n\nexport default planted',
     'no-default-export',
   ),
   plant(
     'circular imports',
-    'src/node/planted-circle.ts',
+    'src/system/node/planted-circle.ts',
     "import { other } from './planted-other.ts'\n\nexport const planted = () => other",
     'no-cycle',
     [
       {
-        path: 'src/node/planted-other.ts',
+        path: 'src/system/node/planted-other.ts',
         text: `${head}import { planted } from './planted-circle.ts'\n\nexport const other = () => planted\n`,
       },
     ],
@@ -213,21 +213,21 @@ export const lintPlants: readonly Plant[] = [
 
 export const boundaryPlants: readonly Plant[] = [
   importing('src/base/planted-up.ts', 'src/protocols/planted-target.ts', 'base may not import protocols'),
-  importing('src/simulator/planted-real.ts', 'src/node/planted-target.ts', 'simulator may not import node'),
+  importing('src/simulator/planted-real.ts', 'src/system/node/planted-target.ts', 'simulator may not import node'),
   importing(
-    'src/services/files/planted.ts',
-    'src/services/contents/planted-rows.ts',
+    'src/files/storage/planted.ts',
+    'src/core/contents/planted-rows.ts',
     'only interface.ts, client.ts and inspect.ts',
   ),
   importing(
-    'src/services/naming/planted-up.ts',
-    'src/services/files/planted-target.ts',
-    'naming may not import services/files',
+    'src/core/naming/planted-up.ts',
+    'src/files/storage/planted-target.ts',
+    'naming may not import files/storage',
   ),
   importing('src/console/planted-up.ts', 'src/cli/shell/planted-target.ts', 'console may not import cli/shell'),
   importing(
-    'src/services/durable/runs/state/planted-up.ts',
-    'src/services/durable/runs/claim/planted-target.ts',
+    'src/work/runs/state/planted-up.ts',
+    'src/work/runs/claim/planted-target.ts',
     'runs/state may not import runs/claim',
   ),
   importing(
@@ -235,10 +235,14 @@ export const boundaryPlants: readonly Plant[] = [
     'src/engines/postgres/keys/planted-target.ts',
     'postgres/runs may not import postgres/keys',
   ),
-  importing('src/node/mount/planted-up.ts', 'src/node/hosts/planted-target.ts', 'node/mount may not import node/hosts'),
   importing(
-    'src/node/planted/unlisted.ts',
-    'src/node/local/planted-target.ts',
+    'src/core/node/local/planted-up.ts',
+    'src/core/node/hosts/planted-target.ts',
+    'node/local may not import node/hosts',
+  ),
+  importing(
+    'src/core/node/planted/unlisted.ts',
+    'src/core/node/local/planted-target.ts',
     'node/planted is missing in innerLayers',
   ),
   plant(
@@ -269,7 +273,7 @@ export const boundaryPlants: readonly Plant[] = [
   ),
   importing(
     'src/cli/files/planted-inside.ts',
-    'src/services/files/planted-rows.ts',
+    'src/files/storage/planted-rows.ts',
     'only interface.ts, client.ts and inspect.ts',
   ),
   importing(
@@ -282,7 +286,7 @@ export const boundaryPlants: readonly Plant[] = [
     'src/engines/other-planted/store.ts',
     'may not import engines/other-planted',
   ),
-  importing('src/node/planted-outside.ts', 'scripts/planted-target.ts', 'nothing in src may import'),
+  importing('src/system/node/planted-outside.ts', 'scripts/planted-target.ts', 'nothing in src may import'),
   importing('examples/planted/main.ts', 'src/kernel/planted-target.ts', "an example must import 'cardumen'"),
   importing('bench/planted/main.ts', 'src/kernel/planted-target.ts', 'only the entry points'),
   plant(

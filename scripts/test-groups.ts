@@ -5,6 +5,7 @@
  */
 import { dirname } from 'node:path'
 import type { Effort } from './kept-results.ts'
+import { layerOf } from './layers.ts'
 import { storedTimes, type Times } from './stored-times.ts'
 
 export interface Group {
@@ -30,26 +31,28 @@ const ungroupedFilesMax = 12
  */
 const sharingTrees: Readonly<Record<string, readonly string[]>> = {
   simulations: [
-    ...['src/admin/', 'src/scenarios/', 'src/services/callers.', 'src/services/durable/'],
+    ...['src/admin/', 'src/scenarios/', 'src/system/callers.', 'src/work/'],
     ...['fuzz', 'mutants', 'simulator', 'testing', 'workflows'].map((name) => `test/${name}/`),
   ],
-  'kernel and services': ['src/kernel/', 'src/services/', 'src/simulator/', 'src/store/'],
-  algorithms: ['src/base/', 'src/lab/', 'src/platform/', 'src/protocols/', 'test/course/'],
-  'durable work and commands': ['campaign', 'cli', 'documents', 'durable', 'lab', 'problems'].map(
+  'kernel and services': ['kernel', 'core', 'coordination', 'files', 'compute', 'system', 'simulator'].map(
+    (name) => `src/${name}/`,
+  ),
+  algorithms: ['src/base/', 'src/lab/', 'src/platform/', 'src/run-store/', 'src/protocols/', 'test/course/'],
+  'durable work and commands': ['campaign', 'cli', 'documents', 'work', 'lab', 'problems'].map(
     (name) => `test/${name}/`,
   ),
-  'files and HTTP': ['console', 'contents', 'files', 'gateway', 'http'].map((name) => `test/${name}/`),
-  'engines and calls': ['conformance', 'coordination', 'engines', 'hosts', 'kernel', 'naming'].map(
+  'files and HTTP': ['console', 'core/contents', 'files', 'gateway', 'http'].map((name) => `test/${name}/`),
+  'engines and calls': ['conformance', 'coordination', 'engines', 'hosts', 'kernel', 'core/naming'].map(
     (name) => `test/${name}/`,
   ),
   compute: [
     'test/compute/',
-    'test/members/metrics/handler.',
-    'test/members/telemetry/logs.',
+    'test/core/members/metrics/handler.',
+    'test/core/members/telemetry/logs.',
     'test/threads/threads-in-jobs.',
   ],
   adapters: [
-    ...['cli', 'console', 'engines', 'gateway', 'http', 'node'].map((name) => `src/${name}/`),
+    ...['cli', 'console', 'engines', 'gateway', 'http'].map((name) => `src/${name}/`),
     ...['src/cardumen.', 'test/builds/', 'test/memory/', 'test/network/'],
   ],
   // Not `waiting`, whose tests count and fill the process's table of waits.
@@ -65,26 +68,15 @@ const sharingTrees: Readonly<Record<string, readonly string[]>> = {
 }
 /** The tests in these folders start many members, so they run against the staged package. All others load the sources. */
 export const stagedFolders: readonly string[] = [
-  ...[
-    'campaign',
-    'cli',
-    'compute',
-    'conformance',
-    'console',
-    'contents',
-    'controls',
-    'coordination',
-    'documents',
-    'durable',
-  ],
-  ...['engines', 'files', 'gateway', 'hosts', 'http', 'kernel', 'lab', 'members', 'naming', 'problems', 'threads'],
+  ...['campaign', 'cli', 'compute', 'conformance', 'console', 'core', 'controls', 'coordination', 'documents', 'work'],
+  ...['engines', 'files', 'gateway', 'hosts', 'http', 'kernel', 'lab', 'problems', 'threads'],
   'stored-states',
 ]
   .map((name) => `test/${name}`)
   .concat('examples')
 /** These simulate, load a second copy of a source file, start a daemon by its path, list the loaded sources, run the commands of a clone, or send code that imports the checkout by its own name. */
 const needsSources =
-  /^test\/(?:controls\/(?!processes)|durable\/(?:replay\/|controls\.|staged-order\.)|compute\/starts|documents\/map-of|hosts\/postgres\/joining|members\/state|lab\/protocol)|^examples\/prices\//
+  /^test\/(?:controls\/(?!processes)|work\/(?:replay\/|controls\.|staged-order\.)|compute\/starts|documents\/map-of|hosts\/postgres\/joining|core\/members\/state|lab\/protocol)|^examples\/prices\//
 
 export function isStaged(path: string): boolean {
   return stagedFolders.some((folder) => path.startsWith(`${folder}/`)) && !needsSources.test(path)
@@ -113,8 +105,9 @@ export function groupsOf(paths: readonly string[], secondsOf: (path: string) => 
 
 function sharedNameOf(path: string): string {
   if (needsSources.test(path)) return 'simulations'
+  if (layerOf(path)?.name === 'node') return 'adapters'
   // The folders below this one register providers in their process.
-  if (dirname(path) === 'test/members') return 'members'
+  if (dirname(path) === 'test/core/members') return 'members'
   return Object.entries(sharingTrees).find(([, starts]) => starts.some((start) => path.startsWith(start)))?.[0] ?? path
 }
 

@@ -38,13 +38,13 @@ const retiredWords: readonly { readonly word: RegExp; readonly use: string; read
     word: /\bparted\b/,
     use: 'left',
     except:
-      /^src\/(?:protocols|lab|scenarios|simulator\/runs)\/|^src\/(?:kernel\/member|services\/(?:lent-)?system)\.ts$/,
+      /^src\/(?:protocols|lab|scenarios|simulator\/runs)\/|^src\/(?:kernel\/member|system\/(?:lent-)?system)\.ts$/,
   },
   // Rows and frames of groups have the fields `seat` and `seats`. The examples book and share real seats.
   {
     word: /\bseats?\b/,
     use: 'group member',
-    except: /^src\/(?:protocols\/group|services\/coordination\/groups|lab\/transactions|threads\/deadlock\/fixtures)\//,
+    except: /^src\/(?:protocols\/group|coordination\/groups|lab\/transactions|threads\/deadlock\/fixtures)\//,
   },
 ]
 

@@ -31,7 +31,7 @@ describe('the entry point cardumen', () => {
 
   it('limits the memory of jobs with memoryMegabytesMax', slow, async () => {
     await using _offer = await system.offerRun({ threads: 1, memoryMegabytesMax: 48 })
-    const jobs = system.import<{ fill(): void }>(new URL('./services/fixtures/fill-memory.ts', import.meta.url))
+    const jobs = system.import<{ fill(): void }>(new URL('./system/fixtures/fill-memory.ts', import.meta.url))
     await assert.rejects(jobs.fill(), { code: 'worker-exited', message: /48 MB/ })
   })
 

@@ -5,15 +5,15 @@
  */
 import './check-node.ts'
 
-export { type DaemonInfo, up, type UpOptions } from './node/daemons/up.ts'
-export { down, type DownOptions, type StoppedDaemon } from './node/daemons/down.ts'
-export { lend } from './node/lending/lend.ts'
-export type { LendOptions } from './node/lending/lender.ts'
-export type { Lending } from './services/members/lend-while-idle.ts'
+export { type DaemonInfo, up, type UpOptions } from './system/node/daemons/up.ts'
+export { down, type DownOptions, type StoppedDaemon } from './system/node/daemons/down.ts'
+export { lend } from './system/node/lending/lend.ts'
+export type { LendOptions } from './system/node/lending/lender.ts'
+export type { Lending } from './core/members/lend-while-idle.ts'
 export type { SqlDatabase, TransactionOf } from './platform/sql-libraries.ts'
 export type { Password } from './engines/shared-password.ts'
-export type { SystemLocation } from './node/local/state-folder.ts'
-export { type CloseExportOptions, type ExportedFolder, exportFolder } from './node/export/export-folder.ts'
+export type { SystemLocation } from './core/node/local/state-folder.ts'
+export { type CloseExportOptions, type ExportedFolder, exportFolder } from './files/node/export/export-folder.ts'
 export {
   attachConnection,
   type OfferedNetwork,
@@ -21,25 +21,25 @@ export {
   type OfferNetworkOptions,
   openNetwork,
   type RemoteNetwork,
-} from './node/network/networks.ts'
-export type { NetworkRules } from './node/network/destinations.ts'
-export type { RemoteSocket, RemoteSocketOptions } from './node/network/remote-socket.ts'
-export type { Logger } from './node/local/logger.ts'
-export { jobSystem, join, userSystem } from './node/join.ts'
-export type { JoinOptions } from './node/joining/join-options.ts'
-export type { UserSystem } from './services/compute/user-processes/interface.ts'
-export { type AuditReader, type RevokeOptions, System } from './services/system.ts'
+} from './compute/node/network/networks.ts'
+export type { NetworkRules } from './compute/node/network/destinations.ts'
+export type { RemoteSocket, RemoteSocketOptions } from './compute/node/network/remote-socket.ts'
+export type { Logger } from './core/node/local/logger.ts'
+export { jobSystem, join, userSystem } from './system/node/join.ts'
+export type { JoinOptions } from './system/node/joining/join-options.ts'
+export type { UserSystem } from './compute/user-processes/interface.ts'
+export { type AuditReader, type RevokeOptions, System } from './system/system.ts'
 export type { Cancel, Clock } from './platform/clock.ts'
 export type { Random } from './base/random.ts'
 export { jobSignal } from './os/workers/current-job.ts'
 export type { Redact, RedactContext } from './base/redaction.ts'
-export type { ExecutionState, Middleware, WrappedStep } from './services/durable/replay/middleware.ts'
-export { step } from './node/jobs/imported-step.ts'
-export { exitOnSignal } from './node/local/exit-on-signal.ts'
-export { checked, type CheckedArguments } from './services/durable/replay/checked.ts'
-export { declaresCleanups, declaresSteps, pinned } from './services/durable/replay/function-flags.ts'
-export { NonRetryableError, RetryAfterError } from './services/durable/replay/retry-errors.ts'
-export { emit, reportProgress } from './node/jobs/emit-and-log.ts'
+export type { ExecutionState, Middleware, WrappedStep } from './work/replay/middleware.ts'
+export { step } from './work/node/imported-step.ts'
+export { exitOnSignal } from './core/node/local/exit-on-signal.ts'
+export { checked, type CheckedArguments } from './work/replay/values/checked.ts'
+export { declaresCleanups, declaresSteps, pinned } from './work/replay/function-flags.ts'
+export { NonRetryableError, RetryAfterError } from './work/replay/values/retry-errors.ts'
+export { emit, reportProgress } from './work/node/emit-and-log.ts'
 export type {
   EventsOptions,
   LogLine,
@@ -47,7 +47,7 @@ export type {
   RunEvent,
   RunStatus,
   WatchRunOptions,
-} from './services/durable/run-types.ts'
+} from './work/run-types.ts'
 export type { LogLevel } from './platform/run-output.ts'
 export type {
   ChildOptions,
@@ -64,7 +64,7 @@ export type {
   TransactionUndoOption,
   UndoOption,
   TokenOptions,
-} from './services/durable/replay/step.ts'
+} from './work/replay/step.ts'
 export {
   defineWork,
   type ServedWork,
@@ -79,10 +79,10 @@ export {
   type WorkOffOptions,
   type WorkFunction,
   type WorkOptions,
-} from './services/durable/work/interface.ts'
-export type { FailureHandlerName, FunctionDefaults, WorkDefaults } from './services/durable/work/defaults.ts'
-export type { ArgumentField, ArgumentPath, ArgumentPatterns, FromArguments } from './platform/argument-paths.ts'
-export type { RunDefaults, StepDefaults } from './platform/run-defaults.ts'
+} from './work/functions/interface.ts'
+export type { FailureHandlerName, FunctionDefaults, WorkDefaults } from './work/functions/defaults.ts'
+export type { ArgumentField, ArgumentPath, ArgumentPatterns, FromArguments } from './work/model/argument-paths.ts'
+export type { RunDefaults, StepDefaults } from './work/model/run-defaults.ts'
 export type { GeneratorCall } from './base/generator-call.ts'
 export type {
   ChangeContext,
@@ -95,15 +95,15 @@ export type {
   ServedObjects,
   TransactionClient,
   TransactionOptions,
-} from './services/durable/objects/object-types.ts'
+} from './work/objects/object-types.ts'
 export { defineService } from './kernel/service.ts'
 export { Capability, type Restriction } from './kernel/capabilities/capability.ts'
 export { rights, type RightName, type Rights } from './kernel/capabilities/rights.ts'
 export { Standard, type StandardClient } from './kernel/standard/standard-service.ts'
 export type { ObjectHooks, Parameter, ParameterValue } from './kernel/standard/standard-objects.ts'
 export type { AuditAct, AuditRecord } from './kernel/standard/audit.ts'
-export type { CapabilitySet } from './services/naming/environment.ts'
-export type { Directory } from './services/naming/directory/client.ts'
+export type { CapabilitySet } from './core/naming/environment.ts'
+export type { Directory } from './core/naming/directory/client.ts'
 export type {
   Capabilities,
   DirectoryChange,
@@ -116,19 +116,19 @@ export type {
   Row,
   RowChange,
   WatchOptions,
-} from './services/naming/directory/change-types.ts'
+} from './core/naming/directory/change-types.ts'
 export type {
   AcquireOptions,
   AcquireUnitsOptions,
   Hold,
   SystemLock,
   SystemSemaphore,
-} from './services/coordination/locks/interface.ts'
+} from './coordination/locks/interface.ts'
 export type {
   SignallingSemaphore,
   SystemEvent,
   SystemSemaphoreOptions,
-} from './services/coordination/signalling/interface.ts'
+} from './coordination/signalling/interface.ts'
 export type {
   EndedJob,
   FailedJob,
@@ -142,7 +142,7 @@ export type {
   QueueOptions,
   StoredLimits,
   QueuePauseOptions,
-} from './services/durable/run-types.ts'
+} from './work/run-types.ts'
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'
 export { errorCodes } from './base/error-codes.ts'
 export type { Executed } from './base/cardumen-error.ts'
@@ -176,7 +176,7 @@ export {
   type Services,
   type ServiceSettings,
   type ServiceState,
-} from './services/compute/keeper/interface.ts'
+} from './compute/keeper/interface.ts'
 export type {
   Group,
   GroupDelivery,
@@ -187,7 +187,7 @@ export type {
   GroupWaitOptions,
   JoinedGroup,
   SendToOneOptions,
-} from './services/coordination/groups/interface.ts'
+} from './coordination/groups/interface.ts'
 export type {
   FailedTuple,
   MatchingTuple,
@@ -198,8 +198,8 @@ export type {
   TupleSpaceDescription,
   TupleTakeOptions,
   TupleWaitOptions,
-} from './services/coordination/tuples/interface.ts'
-export type { Leader, LeadOptions, Term } from './services/coordination/leaders/interface.ts'
+} from './coordination/tuples/interface.ts'
+export type { Leader, LeadOptions, Term } from './coordination/leaders/interface.ts'
 export {
   defineTopic,
   type FailedMessage,
@@ -212,7 +212,7 @@ export {
   type Topic,
   type TopicMessage,
   type TopicOptions,
-} from './services/coordination/topics/interface.ts'
+} from './coordination/topics/interface.ts'
 export {
   type CopyFileOptions,
   type CreateFileOptions,
@@ -235,14 +235,14 @@ export {
   type PutOptions,
   type ReadFileOptions,
   type Stat,
-} from './services/files/interface.ts'
+} from './files/storage/interface.ts'
 export type {
   FileHandle,
   FileRange,
   FileTransaction,
   FileTransactionOptions,
   OpenFileOptions,
-} from './services/files/access/interface.ts'
+} from './files/storage/access/interface.ts'
 export type {
   ArrayClass,
   CreateSegmentOptions,
@@ -254,22 +254,22 @@ export type {
   RegionStats,
   Segment,
   Segments,
-} from './services/memory/interface.ts'
-export type { Durability } from './services/contents/interface.ts'
-export { FaultHandler, type ProgramFault } from './services/compute/faults/interface.ts'
+} from './files/memory/interface.ts'
+export type { Durability } from './core/contents/interface.ts'
+export { FaultHandler, type ProgramFault } from './compute/faults/interface.ts'
 export type { Ending } from './kernel/member-ending.ts'
 export type { CloseOptions } from './kernel/closing-time.ts'
 export type { Accepting, Arrival, MoveOptions, Served, ServeOptions } from './kernel/serving.ts'
 export type { MemberEntry } from './kernel/membership.ts'
-export type { OfferOptions, RunServer } from './services/compute/server.ts'
+export type { OfferOptions, RunServer } from './compute/server.ts'
 export type {
   ImportOptions,
   RemoteCallOptions,
   RemoteFunction,
   RemoteGenerator,
   RemoteModule,
-} from './services/compute/jobs/remote-module.ts'
-export type { DurableFunction, DurableModule, Startable } from './services/compute/jobs/durable-module.ts'
+} from './compute/jobs/remote-module.ts'
+export type { DurableFunction, DurableModule, Startable } from './compute/jobs/durable-module.ts'
 export type {
   CancelOptions,
   DescribeOptions,
@@ -308,13 +308,13 @@ export type {
   Debounce,
   ForkOptions,
   Throttle,
-} from './services/durable/run-types.ts'
+} from './work/run-types.ts'
 export {
   defineMessage,
   type MessageArguments,
   type MessageDefinition,
   type StartMessage,
-} from './services/durable/message-definition.ts'
+} from './work/message-definition.ts'
 export type {
   MissedInstants,
   Overlap,
@@ -326,11 +326,11 @@ export type {
   ScheduleInterval,
   ScheduleOptions,
   Schedules,
-} from './services/durable/schedules/interface.ts'
-export type { MapOptions, MapProgress, RemoteMap } from './services/compute/jobs/remote-map.ts'
-export type { ExecOptions } from './services/compute/programs/remote-program.ts'
-export type { ProgramOptions, RemoteProgram } from './services/compute/programs/remote-program.ts'
-export type { TogetherOptions, TogetherProgram } from './services/compute/together/interface.ts'
+} from './work/schedules/interface.ts'
+export type { MapOptions, MapProgress, RemoteMap } from './compute/jobs/remote-map.ts'
+export type { ExecOptions } from './compute/programs/remote-program.ts'
+export type { ProgramOptions, RemoteProgram } from './compute/programs/remote-program.ts'
+export type { TogetherOptions, TogetherProgram } from './compute/together/interface.ts'
 
 // The types that the declarations above mention.
 export type { IfGenerator, ItemOf } from './base/generator-call.ts'
@@ -343,29 +343,29 @@ export type { Schema } from './kernel/schemas.ts'
 export type { Checked, Given, OrRaw } from './kernel/service.ts'
 export type { OnArrival } from './kernel/serving.ts'
 export type { AuditNote } from './kernel/standard/audit.ts'
-export type { LogFormat } from './node/daemons/daemon-log.ts'
+export type { LogFormat } from './system/node/daemons/daemon-log.ts'
 export type { Condition } from './platform/engine.ts'
-export type { Foreign, UseInstead } from './platform/foreign-names.ts'
-export type { Backoff, JobOptions } from './platform/job-options.ts'
-export type { RetentionByOutcome } from './platform/run-retention.ts'
+export type { Foreign, UseInstead } from './work/model/foreign-names.ts'
+export type { Backoff, JobOptions } from './work/model/job-options.ts'
+export type { RetentionByOutcome } from './work/model/run-retention.ts'
 export type { StepType } from './platform/step-summaries.ts'
 export type { ExecutablePriority, ExitStatus, SignalName, TerminalSize } from './platform/processes.ts'
-export type { StartedMany } from './platform/start-many.ts'
-export type { Allocation } from './services/compute/jobs/allocator.ts'
-export type { Interruptions } from './services/compute/jobs/remote-call.ts'
-export type { Callable, Items } from './services/durable/start-target.ts'
-export type { MapOf } from './services/compute/jobs/remote-module.ts'
-export type { ModuleUrl } from './services/compute/keeper/interface.ts'
+export type { StartedMany } from './work/model/start-many.ts'
+export type { Allocation } from './compute/jobs/allocator.ts'
+export type { Interruptions } from './compute/jobs/remote-call.ts'
+export type { Callable, Items } from './work/model/start-target.ts'
+export type { MapOf } from './compute/jobs/remote-module.ts'
+export type { ModuleUrl } from './compute/keeper/interface.ts'
 export type { CountedLine } from './base/counted-lines.ts'
-export type { ProcessInfo, ProgramInput, ProgramOutput } from './services/compute/programs/remote-program.ts'
-export type { AlarmOf, IfState } from './services/durable/objects/object-types.ts'
-export type { ArgsFor, OptionsFor } from './services/durable/schedules/interface.ts'
-export type { Exclusion, QueueTarget, WithMisplacedOptions } from './services/durable/run-types.ts'
-export type { PurgeReport, UndeletedFile } from './services/files/interface.ts'
-export type { CopyMasksOptions, DeletedFile, Pieces, UndeleteOptions } from './services/files/interface.ts'
+export type { ProcessInfo, ProgramInput, ProgramOutput } from './compute/programs/remote-program.ts'
+export type { AlarmOf, IfState } from './work/objects/object-types.ts'
+export type { ArgsFor, OptionsFor } from './work/schedules/interface.ts'
+export type { Exclusion, QueueTarget, WithMisplacedOptions } from './work/run-types.ts'
+export type { PurgeReport, UndeletedFile } from './files/storage/interface.ts'
+export type { CopyMasksOptions, DeletedFile, Pieces, UndeleteOptions } from './files/storage/interface.ts'
 export type { Duration, PointInTime } from './base/temporal.ts'
-export type { RequestOptions } from './store/engine-request.ts'
-export type { MarkOf, UnstorableFunction } from './services/durable/work/interface.ts'
+export type { RequestOptions } from './core/store/engine-request.ts'
+export type { MarkOf, UnstorableFunction } from './work/functions/interface.ts'
 export type {
   IfUnstorable,
   IfUnstorableResult,

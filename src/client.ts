@@ -4,15 +4,15 @@
  */
 import './check-node.ts'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { type Topic, topicOf, type TopicOptions } from './services/coordination/topics/topic-definition.ts'
+import { type Topic, topicOf, type TopicOptions } from './coordination/topics/topic-definition.ts'
 
 export { CardumenError, isCardumenError } from './base/cardumen-error.ts'
 export type { Password } from './engines/shared-password.ts'
-export { connect, type ConnectOptions, type ThinSystem } from './node/client/connect.ts'
-export type { StartedMany } from './platform/start-many.ts'
-export type { PublishOptions, Topic } from './services/coordination/topics/interface.ts'
-export { defineMessage, type MessageDefinition } from './services/durable/message-definition.ts'
-export { checked, type CheckedArguments } from './services/durable/replay/checked.ts'
+export { connect, type ConnectOptions, type ThinSystem } from './system/node/client/connect.ts'
+export type { StartedMany } from './work/model/start-many.ts'
+export type { PublishOptions, Topic } from './coordination/topics/interface.ts'
+export { defineMessage, type MessageDefinition } from './work/message-definition.ts'
+export { checked, type CheckedArguments } from './work/replay/values/checked.ts'
 export type {
   Erasure,
   IncompleteErasure,
@@ -25,8 +25,8 @@ export type {
   StartedRun,
   StartMany,
   StartOptions,
-} from './services/durable/run-types.ts'
-export { defineWork, type Work, type WorkClient } from './services/durable/work/interface.ts'
+} from './work/run-types.ts'
+export { defineWork, type Work, type WorkClient } from './work/functions/interface.ts'
 
 /**
  * Describes the topic `/topics/NAME`, like `defineTopic` of `cardumen`. Either result works with clients and members.

@@ -8,4 +8,4 @@ export { type ServedGateway, serveGateway, type ServeGatewayOptions } from './ga
 
 // The types that the declarations above mention.
 export type { GivenQuota } from './gateway/quota.ts'
-export type { AccessLogOptions } from './node/local/access-log.ts'
+export type { AccessLogOptions } from './core/node/local/access-log.ts'

@@ -4,13 +4,13 @@
  */
 import './check-node.ts'
 
-export { checkCrashes, type CrashOptions, type CrashOutcome, type CrashReport } from './testing/check-crashes.ts'
+export { checkCrashes, type CrashOptions, type CrashOutcome, type CrashReport } from './work/testing/check-crashes.ts'
 export {
   checkJournals,
   type JournalCheckOptions,
   type JournalFinding,
   type JournalReport,
   saveJournal,
-} from './testing/check-journals.ts'
-export { hang, lasting, optional, type Replacement } from './testing/mocks.ts'
-export { testRun, type TestRun, type TestRunOptions } from './testing/test-run.ts'
+} from './work/testing/check-journals.ts'
+export { hang, lasting, optional, type Replacement } from './work/testing/mocks.ts'
+export { testRun, type TestRun, type TestRunOptions } from './work/testing/test-run.ts'

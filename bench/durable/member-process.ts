@@ -1,6 +1,6 @@
 /** A member with one job thread, which also starts runs. */
 import { declaresSteps, defineWork, join } from '../../src/cardumen.ts'
-import { twoSteps } from '../../test/durable/fixtures/measured.ts'
+import { twoSteps } from '../../test/work/fixtures/measured.ts'
 import { answer, childArgument } from '../harness/answer.ts'
 import { median } from '../harness/statistics.ts'
 import { type ContenderMethods, contenderMethods } from './contender.ts'
@@ -34,8 +34,8 @@ const { isByName, ...options } = childArgument<{ home: string; isByName: boolean
 const system = await join(options)
 const named = defineWork('measured', { twoSteps: declaresSteps(twoSteps) })
 await (isByName ? system.serve(named) : system.offerRun({ threads: 1 }))
-const work = system.import<typeof import('../../test/durable/fixtures/measured.ts')>(
-  new URL('../../test/durable/fixtures/measured.ts', import.meta.url),
+const work = system.import<typeof import('../../test/work/fixtures/measured.ts')>(
+  new URL('../../test/work/fixtures/measured.ts', import.meta.url),
 )
 
 let measured = isByName ? system.open(named).twoSteps : work.twoSteps

@@ -24,8 +24,8 @@ if (isByName === true) await system.serve(work)
 const { nothing } =
   isByName === true
     ? system.open(work)
-    : system.import<typeof import('../../test/durable/fixtures/measured.ts')>(
-        new URL('../../test/durable/fixtures/measured.ts', import.meta.url),
+    : system.import<typeof import('../../test/work/fixtures/measured.ts')>(
+        new URL('../../test/work/fixtures/measured.ts', import.meta.url),
       )
 const { monotonicMs } = system.import<typeof import('../harness/monotonic.ts')>(
   new URL('../harness/monotonic.ts', import.meta.url),

@@ -1,6 +1,6 @@
 /** How long a unit test of a durable function takes with `cardumen/testing`. */
 import { testRun } from '../../src/testing.ts'
-import { onboarding } from '../../test/durable/fixtures/measured.ts'
+import { onboarding } from '../../test/work/fixtures/measured.ts'
 import { median } from '../harness/statistics.ts'
 import type { SuiteResult } from '../harness/suite.ts'
 

@@ -1,8 +1,8 @@
 /** Writes the judge's table into the guide to retries. */
 import { readFileSync } from 'node:fs'
-import { type Action, type Rule, rules } from '../../src/services/durable/journal/objection-rules.ts'
+import { type Action, type Rule, rules } from '../../src/work/journal/objection-rules.ts'
 
-const source = new URL('../../src/services/durable/journal/objection-rules.ts', import.meta.url)
+const source = new URL('../../src/work/journal/objection-rules.ts', import.meta.url)
 const actions: readonly Action[] = ['attempt', 'retry', 'fork']
 const head = `| situation | ${actions.join(' | ')} |\n|---|---|---|---|\n`
 

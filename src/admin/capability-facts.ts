@@ -4,7 +4,7 @@
  */
 import { Capability } from '../kernel/capabilities/capability.ts'
 import { rightsText } from '../kernel/capabilities/rights.ts'
-import type { Directory } from '../services/naming/directory/client.ts'
+import type { Directory } from '../core/naming/directory/client.ts'
 
 export interface CapabilityFacts {
   readonly port: string

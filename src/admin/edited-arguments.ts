@@ -10,7 +10,7 @@ import { hiddenMark } from '../base/hidden-fields.ts'
 import { redacted } from '../base/safe-text.ts'
 import { attempt } from '../base/thrown.ts'
 import { parseTemporal, temporalTypeOf } from '../base/temporal.ts'
-import { plain } from '../node/local/plain-value.ts'
+import { plain } from '../core/node/local/plain-value.ts'
 import { hiddenFields } from './hiding.ts'
 
 /** What `redacted` leaves of a secret. */

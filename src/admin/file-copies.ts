@@ -1,7 +1,7 @@
 /** Whether a file has its copies. */
-import { hostRows } from '../node/hosts/host-rows.ts'
-import { readDrainedHosts } from '../services/members/drained-hosts.ts'
-import type { System } from '../services/system.ts'
+import { hostRows } from '../core/node/hosts/host-rows.ts'
+import { readDrainedHosts } from '../core/members/drained-hosts.ts'
+import type { System } from '../system/system.ts'
 
 export type CopiesState = 'ok' | 'short' | 'lost'
 

@@ -2,9 +2,9 @@
 import { CardumenError } from '../base/cardumen-error.ts'
 import { isDaemon } from '../kernel/member-role.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
-import type { ServiceDescription } from '../services/compute/keeper/interface.ts'
-import { readDrainedHosts } from '../services/members/drained-hosts.ts'
-import type { System } from '../services/system.ts'
+import type { ServiceDescription } from '../compute/keeper/interface.ts'
+import { readDrainedHosts } from '../core/members/drained-hosts.ts'
+import type { System } from '../system/system.ts'
 import { membersOf } from './shown-members.ts'
 
 export function daemonsOn(system: System, host: string): MemberEntry[] {

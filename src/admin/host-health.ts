@@ -3,9 +3,9 @@
  * `doctor`, the list of problems, `host ready` and the agent's log say it in the same words.
  */
 import { isFilling, type NodeReport } from '../engines/etcd/etcd-inspector.ts'
-import { validityOf } from '../node/hosts/certificates.ts'
-import type { HostFile } from '../node/hosts/host-file.ts'
-import { hasLostAddress } from '../node/hosts/host-location.ts'
+import { validityOf } from '../core/node/hosts/certificates.ts'
+import type { HostFile } from '../core/node/hosts/host-file.ts'
+import { hasLostAddress } from '../core/node/hosts/host-location.ts'
 import type { Result } from './finding.ts'
 import { duration, size } from './units.ts'
 import { renewalMs } from './problems/system-problem.ts'

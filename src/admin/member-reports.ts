@@ -17,11 +17,11 @@ import {
   livenessOf,
   ownHostOf,
   runningDaemons,
-} from '../node/local/daemon-records.ts'
-import { isPostgresFolder } from '../node/local/state-folder.ts'
+} from '../core/node/local/daemon-records.ts'
+import { isPostgresFolder } from '../core/node/local/state-folder.ts'
 import type { Engine } from '../platform/engine.ts'
-import { MemberService, memberServiceName, type ProcessStatus } from '../services/members/status/interface.ts'
-import type { System } from '../services/system.ts'
+import { MemberService, memberServiceName, type ProcessStatus } from '../core/members/status/interface.ts'
+import type { System } from '../system/system.ts'
 import { byName, membersOf } from './shown-members.ts'
 
 export interface MemberReport {

@@ -5,7 +5,7 @@
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { isTemporaryFor } from '../base/temporary-errors.ts'
 import { Capability } from '../kernel/capabilities/capability.ts'
-import type { Files, Stat } from '../services/files/interface.ts'
+import type { Files, Stat } from '../files/storage/interface.ts'
 import { pathWithin } from './path-text.ts'
 
 const ownerWriteBit = 0o200

@@ -1,12 +1,12 @@
 /** What the console and `work queues` say of a queue beside its counts: whether anything would start its jobs. */
 import { chunksOf } from '../base/chunks.ts'
 import type { RunCount, RunState } from '../platform/run-store.ts'
-import type { QueueDescription } from '../services/durable/run-types.ts'
-import { anyWorkerOf, readAllWorkedOff, readableRunOf } from '../services/durable/runs/client.ts'
-import { newestPages, readDeclaration, releasedModules, totalOf } from '../services/durable/runs/read/inspect.ts'
-import { isWorkPaused, pauseTextOf } from '../services/members/work-pause.ts'
+import type { QueueDescription } from '../work/run-types.ts'
+import { anyWorkerOf, readAllWorkedOff, readableRunOf } from '../work/runs/client.ts'
+import { newestPages, readDeclaration, releasedModules, totalOf } from '../work/runs/read/inspect.ts'
+import { isWorkPaused, pauseTextOf } from '../core/members/work-pause.ts'
 import { workNameOf } from '../platform/work-modules.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 import type { Engine } from '../platform/engine.ts'
 
 const unfinished: readonly RunState[] = ['ready', 'running', 'waiting']

@@ -1,5 +1,5 @@
 /** What the command line and the console call a release of durable code, and its state. */
-import type { VersionInUse } from '../services/durable/runs/read/inspect.ts'
+import type { VersionInUse } from '../work/runs/read/inspect.ts'
 
 const digestCharactersShown = 8
 

@@ -1,6 +1,6 @@
 /** Retries and cancels runs, for the console and the commands about runs and queues. */
 import { recoverWith } from '../base/cardumen-error.ts'
-import { type Exclusion, exclusions, type Runs, type UnchangedRun } from '../services/durable/run-types.ts'
+import { type Exclusion, exclusions, type Runs, type UnchangedRun } from '../work/run-types.ts'
 
 export const changesAtOnce = 64
 

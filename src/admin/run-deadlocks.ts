@@ -1,6 +1,6 @@
 /** The words for runs that await each other, in `status`, `cardumen waits` and the console. */
 import { lastArgument } from '../base/shell-words.ts'
-import type { RunCycle } from '../services/durable/runs/read/inspect.ts'
+import type { RunCycle } from '../work/runs/read/inspect.ts'
 
 export interface RunWait {
   readonly run: string

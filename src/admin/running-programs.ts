@@ -1,9 +1,9 @@
 /** The programs that run on the members. All are asked at once; there is no central list that could be out of date. */
 import { type MemberId, memberOf } from '../base/identifiers.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
-import type { ProcessInfo } from '../services/compute/client.ts'
-import type { System } from '../services/system.ts'
-import { runName } from '../services/durable/module-code.ts'
+import type { ProcessInfo } from '../compute/client.ts'
+import type { System } from '../system/system.ts'
+import { runName } from '../work/model/module-code.ts'
 
 export interface ListedProgram {
   readonly memberId: MemberId
@@ -20,7 +20,7 @@ export interface Programs {
 const answerTimeoutMs = 1_000
 
 export async function programsOf(system: System): Promise<Programs> {
-  const { Run } = await import('../services/compute/interface.ts')
+  const { Run } = await import('../compute/interface.ts')
   const silent: MemberId[] = []
   const lists = await Promise.all(
     system.internals.member.servers(runName).map(async ({ capability, address }) => {
@@ -54,7 +54,7 @@ export async function nameOfProcess(system: System, wanted: string): Promise<str
     [String(each.info.pid), locationOf(each)].includes(wanted),
   )
   if (found === undefined) return undefined
-  const { listDetached, listItems } = await import('../services/detached/inspect.ts')
+  const { listDetached, listItems } = await import('../compute/detached/inspect.ts')
   for (const detached of await listDetached(system, false)) {
     const programs = detached.sweep === undefined ? [detached] : await listItems(system, detached.sweep)
     const owner = programs.find((each) =>

@@ -2,7 +2,7 @@
 import { ownLevel } from '../base/version.ts'
 import { isCommand, isUnlisted } from '../kernel/member-role.ts'
 import type { MemberEntry } from '../kernel/membership.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 
 /** The members that are neither commands nor consoles, sorted by name: m2 before m10. */
 export function membersOf(system: Pick<System, 'members'>): readonly MemberEntry[] {

@@ -6,8 +6,8 @@
  */
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { visible } from '../base/safe-text.ts'
-import { fileNamesIn } from '../services/files/inspect.ts'
-import type { Files, FileStat, Stat } from '../services/files/interface.ts'
+import { fileNamesIn } from '../files/storage/inspect.ts'
+import type { Files, FileStat, Stat } from '../files/storage/interface.ts'
 
 /** Linux has the same limits. */
 const linksFollowedMax = 40

@@ -3,14 +3,14 @@ import { arch, availableParallelism, freemem, loadavg } from 'node:os'
 import { CardumenError, recoverWith } from '../base/cardumen-error.ts'
 import { redacted, visible } from '../base/safe-text.ts'
 import { attempt } from '../base/thrown.ts'
-import { plain } from '../node/local/plain-value.ts'
-import type { System } from '../services/system.ts'
+import { plain } from '../core/node/local/plain-value.ts'
+import type { System } from '../system/system.ts'
 import { hiddenFields } from './hiding.ts'
 import { reportsOf } from './member-reports.ts'
 import { membersOf } from './shown-members.ts'
 import { locationOf, programName, programsOf } from './running-programs.ts'
 import { productTagsOf } from '../kernel/member-role.ts'
-import { runName } from '../services/durable/module-code.ts'
+import { runName } from '../work/model/module-code.ts'
 
 /** The number of runs listed for each state. Any other run can still be opened by its name. */
 const runsListedMax = 1_000
@@ -90,7 +90,7 @@ async function offerOf(
     const freeMegabytes = Math.floor(freemem() / 1_048_576)
     return { arch: arch(), cores: availableParallelism(), load: loadavg()[0] ?? 0, freeMegabytes }
   }
-  const { Run } = await import('../services/compute/interface.ts')
+  const { Run } = await import('../compute/interface.ts')
   const answers = system.internals.member
     .servers(runName)
     .filter((server) => members.some(({ address }) => address === server.address))

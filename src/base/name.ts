@@ -1,7 +1,7 @@
 /**
  * The rule for names that programs choose: of members, services, servers, identities and systems.
  *
- * Names in the directory have more freedom; `services/naming/directory/row-names.ts` has their rule.
+ * Names in the directory have more freedom; `core/naming/directory/row-names.ts` has their rule.
  */
 import { CardumenError, invalidOption } from './cardumen-error.ts'
 import { excerptOf, quoted } from './excerpt.ts'

@@ -1,10 +1,10 @@
 /** The process of a host's agent. `up` starts it like a daemon; `cardumen host serve` runs it in the foreground. */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { ignoreLogErrors, logFormatOf, setLogFormat } from '../node/daemons/daemon-log.ts'
-import { keepLogShort } from '../node/daemons/log-rotation.ts'
-import { agentName } from '../node/local/daemon-records.ts'
-import { stateFolderOf } from '../node/local/state-folder.ts'
+import { ignoreLogErrors, logFormatOf, setLogFormat } from '../system/node/daemons/daemon-log.ts'
+import { keepLogShort } from '../system/node/daemons/log-rotation.ts'
+import { agentName } from '../core/node/local/daemon-records.ts'
+import { stateFolderOf } from '../core/node/local/state-folder.ts'
 import { runAgent } from './hosts/run-agent.ts'
 import { Interruption } from './shell/interruption.ts'
 

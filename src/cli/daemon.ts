@@ -1,37 +1,37 @@
 /**
  * The process of a daemon: a member that offers to run jobs and programs until it is asked to stop.
  *
- * `up` (`src/node/daemons/up.ts`) starts it, with its output going to a log in the state folder. It exits with 0 if it was
+ * `up` (`src/system/node/daemons/up.ts`) starts it, with its output going to a log in the state folder. It exits with 0 if it was
  * stopped or another daemon has its name, and with 1 if it could not join, was considered dead, or its engine failed.
  * In a system on several machines it joins again instead, and stays out of the system while its host is drained.
  */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { reportAs } from '../base/background-errors.ts'
-import { leaveMsMax, setDaemonState, writeDaemonRecord } from '../node/local/daemon-records.ts'
+import { leaveMsMax, setDaemonState, writeDaemonRecord } from '../core/node/local/daemon-records.ts'
 import { type CloseOptions } from '../kernel/closing-time.ts'
 import type { Ending } from '../kernel/member-ending.ts'
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import { attempt, messageOf } from '../base/thrown.ts'
-import { keepRunning } from '../node/daemons/keep-running.ts'
-import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../node/daemons/daemon-log.ts'
-import { keepLogShort } from '../node/daemons/log-rotation.ts'
-import { capacityOf } from '../node/detached/pool/host-capacity.ts'
-import { hostSetting, hostSettings } from '../node/local/host-settings.ts'
-import { ownEnvironment } from '../node/local/member-environment.ts'
-import { daemonTitleOf } from '../node/daemons/other-hosts.ts'
-import { isHostFolder, locationAt, locationOf, stateFolderOf } from '../node/local/state-folder.ts'
-import type { DaemonParts } from '../node/detached/program-member.ts'
-import { joinAsCommand, joinAsDaemon } from '../node/join.ts'
+import { keepRunning } from '../system/node/daemons/keep-running.ts'
+import { ignoreLogErrors, log, logFormatOf, setLogFormat } from '../system/node/daemons/daemon-log.ts'
+import { keepLogShort } from '../system/node/daemons/log-rotation.ts'
+import { capacityOf } from '../compute/node/detached/pool/host-capacity.ts'
+import { hostSetting, hostSettings } from '../core/node/local/host-settings.ts'
+import { ownEnvironment } from '../core/node/local/member-environment.ts'
+import { daemonTitleOf } from '../system/node/daemons/other-hosts.ts'
+import { isHostFolder, locationAt, locationOf, stateFolderOf } from '../core/node/local/state-folder.ts'
+import type { DaemonParts } from '../compute/node/detached/program-member.ts'
+import { joinAsCommand, joinAsDaemon } from '../system/node/join.ts'
 import { StopRequests } from '../os/stop-requests.ts'
 import { detachedFeature } from '../platform/processes.ts'
-import { keeperFeature } from '../services/compute/keeper/interface.ts'
-import { filesFeature } from '../services/naming/file-objects.ts'
-import type { System } from '../services/system.ts'
+import { keeperFeature } from '../compute/keeper/interface.ts'
+import { filesFeature } from '../core/naming/file-objects.ts'
+import type { System } from '../system/system.ts'
 import { signalExitCode } from './shell/exit-code.ts'
 import { settleSoon } from './shell/settle.ts'
-import { finishMsMax } from '../services/members/lend-while-idle.ts'
-import { drainMs } from '../node/local/system-choice.ts'
+import { finishMsMax } from '../core/members/lend-while-idle.ts'
+import { drainMs } from '../core/node/local/system-choice.ts'
 
 const samplingDelayMs = 900
 
@@ -114,8 +114,8 @@ class Daemon {
   /** Lives until it is stopped, with a pause for each drain. @throws CardumenError if it should be called again. */
   async liveOnHost(): Promise<void> {
     const { name } = this.#options
-    const { forgetLending, leaveWhenDrained, untilUndrained } = await import('../node/daemons/draining.ts')
-    const { publishHomes } = await import('../node/joining/persons-root.ts')
+    const { forgetLending, leaveWhenDrained, untilUndrained } = await import('../system/node/daemons/draining.ts')
+    const { publishHomes } = await import('../system/node/joining/persons-root.ts')
     const onJoined = async (system: System): Promise<boolean> => {
       const { member } = system.internals
       publishHomes(member.engine, this.#folder).catch(reportAs(member, 'store where the homes are'))
@@ -206,14 +206,14 @@ class Daemon {
 /** Sampling starts after a delay, so that it does not compete with the start of this host's daemons. */
 function offerSamplingSoon({ name, internals: { member } }: System): void {
   const offer = (): void =>
-    void import('../services/sampling.ts')
+    void import('../system/sampling.ts')
       .then(({ offerSampling }) => offerSampling(member))
       .catch((error: unknown) => log(name, `stopped sampling: ${messageOf(error)}`))
   setTimeout(offer, samplingDelayMs).unref()
 }
 
 function offerKeepingOf(system: System): void {
-  void Promise.all([import('../services/compute/keeper/server.ts'), import('../services/naming/directory/client.ts')])
+  void Promise.all([import('../compute/keeper/server.ts'), import('../core/naming/directory/client.ts')])
     .then(([{ offerKeeping }, { withCurrentRoot }]) =>
       offerKeeping(system.internals.member, (module, options) => {
         // The service may have been declared before the root was revoked.
@@ -231,7 +231,7 @@ function offerKeepingOf(system: System): void {
 function offerDetachedOf(system: System, offer: DaemonParts['offer']): void {
   const join: DaemonParts['join'] = (command, options) =>
     joinAsCommand(command, { ...locationAt(system.stateFolder), ...options, create: false })
-  void import('../node/detached/offer.ts')
+  void import('../compute/node/detached/offer.ts')
     .then(({ offerDetached }) => offerDetached(system, { offer, join }))
     .catch((error: unknown) => log(system.name, `takes no detached programs: ${messageOf(error)}`, { level: 'warn' }))
 }

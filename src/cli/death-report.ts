@@ -1,9 +1,9 @@
-/** The process that `src/node/detached/dead-supervisors.ts` starts after a daemon's death, with its state folder and its name. */
+/** The process that `src/compute/node/detached/dead-supervisors.ts` starts after a daemon's death, with its state folder and its name. */
 import process from 'node:process'
 import { setTimeout as delay } from 'node:timers/promises'
-import { endDeadSupervisors, supervisorsOf } from '../node/detached/dead-supervisors.ts'
-import { joinAsCommand } from '../node/join.ts'
-import { locationAt } from '../node/local/state-folder.ts'
+import { endDeadSupervisors, supervisorsOf } from '../compute/node/detached/dead-supervisors.ts'
+import { joinAsCommand } from '../system/node/join.ts'
+import { locationAt } from '../core/node/local/state-folder.ts'
 
 const lifeMsMax = 20_000
 const lookAgainMs = 250

@@ -1,11 +1,11 @@
-/** The process that serves a mount. `src/node/mount/mount.ts` starts it, with the folder, and `private` unless that must be unmounted at the end. */
+/** The process that serves a mount. `src/files/node/mount/mount.ts` starts it, with the folder, and `private` unless that must be unmounted at the end. */
 import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { setFlagsFromString } from 'node:v8'
 import { systemFiles } from '../admin/system-files.ts'
 import { redacted, visible } from '../base/safe-text.ts'
 import { messageOf } from '../base/thrown.ts'
-import { FileSystem, type FileSystemOptions } from '../node/mount/file-system.ts'
+import { FileSystem, type FileSystemOptions } from '../files/node/mount/file-system.ts'
 import {
   cannotMountCode,
   type Delay,
@@ -14,14 +14,14 @@ import {
   outageCode,
   unmount,
   type Unstored,
-} from '../node/mount/mount.ts'
-import { isOutage } from '../services/mount/client.ts'
-import type { UnstoredDetails } from '../services/mount/interface.ts'
-import { isHomeDotfile } from '../node/local/host-settings.ts'
-import { joinAsCommand } from '../node/join.ts'
-import { isProgramMemberOf } from '../services/compute/interface.ts'
+} from '../files/node/mount/mount.ts'
+import { isOutage } from '../files/mount/client.ts'
+import type { UnstoredDetails } from '../files/mount/interface.ts'
+import { isHomeDotfile } from '../core/node/local/host-settings.ts'
+import { joinAsCommand } from '../system/node/join.ts'
+import { isProgramMemberOf } from '../compute/interface.ts'
 import { supervisorLeaseVariable, supervisorTag, supervisorVariable } from '../platform/processes.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 import { onInterruption } from './shell/interruption.ts'
 
 // V8 would let the heap grow to four times what is in use, and each person on a host has a mount.

@@ -7,7 +7,7 @@ import { cardumenVersion } from '../base/version.ts'
 import { Pooler } from '../engines/postgres/pooler/connection-pooler.ts'
 import type { Greeting } from '../engines/postgres/pooler/pooler-messages.ts'
 import { SocketPort } from '../engines/postgres/pooler/socket-port.ts'
-import { holdLifeLock } from '../node/local/life-lock.ts'
+import { holdLifeLock } from '../core/node/local/life-lock.ts'
 import { ownIdentity } from '../os/process-life.ts'
 import { onInterruption } from './shell/interruption.ts'
 

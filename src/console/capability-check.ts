@@ -5,7 +5,7 @@
  */
 import { CardumenError, isCardumenError } from '../base/cardumen-error.ts'
 import type { Capability } from '../kernel/capabilities/capability.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 
 const recheckMs = 1_000
 /** Requests wait this long for the server's answer. A later refusal counts for later requests. */

@@ -5,7 +5,7 @@
  */
 import type { Capability } from '../kernel/capabilities/capability.ts'
 import type { Schema } from '../kernel/schemas.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 
 export interface ConsoleContext {
   readonly system: System

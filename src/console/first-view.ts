@@ -1,6 +1,6 @@
 /** The console opens on the work of a system that has runs and no pool, and otherwise on its members. */
 import { isDaemon } from '../kernel/member-role.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 
 export type FirstView = 'system' | 'work'
 

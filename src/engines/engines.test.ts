@@ -18,7 +18,7 @@ for (const { name } of folders.filter((folder) => folder.name !== 'fixtures')) {
     })
 
     it('can be opened by join', () => {
-      const paths = ['src/node/joining/open-engine.ts', 'src/node/hosts/host-engine.ts']
+      const paths = ['src/system/node/joining/open-engine.ts', 'src/core/node/hosts/host-engine.ts']
       assert.ok(
         paths.some((path) => mentions(path, `/engines/${name}/`)),
         `Open the engine ${name} in ${paths.join(' or ')}.`,

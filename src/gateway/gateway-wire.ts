@@ -18,7 +18,7 @@ import { isErrorCode } from '../base/error-codes.ts'
 import { safeText } from '../base/safe-text.ts'
 import { fieldOf, isError } from '../base/thrown.ts'
 import { objectOf, oneOf, optional, text } from '../kernel/schemas.ts'
-import { checkedJson } from '../node/local/checked-json.ts'
+import { checkedJson } from '../core/node/local/checked-json.ts'
 
 /** The encoded size of an argument, a result or an item. */
 export const gatewayBodyBytesMax = 8 * 1_048_576

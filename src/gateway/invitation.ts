@@ -2,7 +2,7 @@
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { quoted } from '../base/excerpt.ts'
 import { objectOf, text } from '../kernel/schemas.ts'
-import { fromCopiedText, toCopiedText } from '../node/hosts/copied-text.ts'
+import { fromCopiedText, toCopiedText } from '../core/node/hosts/copied-text.ts'
 
 export interface Invitation {
   /** The id of the grant. It is not secret. */

@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { redacted, safeLine, visible } from '../base/safe-text.ts'
 import type { OperationDefinition } from '../kernel/service.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 import { failureOf, needsLogging, publicFailureOf, statusOf } from './http-failure.ts'
 import type { ResultWriter } from './result-json.ts'
 

@@ -6,7 +6,7 @@
  */
 import { exactJsonOf } from '../base/exact-json.ts'
 import { refused } from '../base/schema-check.ts'
-import { plain } from '../node/local/plain-value.ts'
+import { plain } from '../core/node/local/plain-value.ts'
 import { isRecord, type JsonSchema, typeKeyword } from './json-schema.ts'
 import type { JsonSchemas } from './json-schemas.ts'
 

@@ -2,7 +2,7 @@
 import { CardumenError } from '../base/cardumen-error.ts'
 import { closeTimeoutMsDefault } from '../kernel/closing-time.ts'
 import type { Service } from '../kernel/service.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 import { httpHandler, httpOptionNames, type HttpOptions, needsCredentials } from './http-handler.ts'
 import { handlerOptionsOf, listen, type ListenOptions } from './http-listener.ts'
 import { isLoopbackAddress } from './request-source.ts'

@@ -8,7 +8,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isCardumenError } from '../base/cardumen-error.ts'
 import { parseExactJson } from '../base/exact-json.ts'
 import { checkCount, checkOptionNames } from '../base/option-checks.ts'
-import type { System } from '../services/system.ts'
+import type { System } from '../system/system.ts'
 import { failureOf, Refusal, statusOf } from './http-failure.ts'
 import { dropUnreadBody, parsedBody, readBody, readElsewhere } from './request-body.ts'
 

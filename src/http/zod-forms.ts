@@ -4,7 +4,7 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { Capability } from '../kernel/capabilities/capability.ts'
-import { plain } from '../node/local/plain-value.ts'
+import { plain } from '../core/node/local/plain-value.ts'
 import { type JsonSchema, orNull, type Side, typeKeyword } from './json-schema.ts'
 import { temporalTypes } from '../base/temporal.ts'
 

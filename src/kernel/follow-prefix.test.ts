@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Change, Engine, Entry, Listing, WatchBatch, WatchOptions } from '../platform/engine.ts'
-import { hostCrypto } from '../node/platform/host-crypto.ts'
+import { hostCrypto } from '../core/node/platform/host-crypto.ts'
 import { BrokenInvariant } from '../base/assert.ts'
 import { BackgroundErrors } from '../base/background-errors.ts'
 import { CardumenError } from '../base/cardumen-error.ts'

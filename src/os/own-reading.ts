@@ -1,6 +1,6 @@
 /**
  * Lets Cardumen read the real time while a durable function calls it. The function itself may get a recorded time from
- * `Date`: see `src/node/jobs/replayed-globals.ts`.
+ * `Date`: see `src/work/node/replayed-globals.ts`.
  */
 const stateKey = Symbol.for('cardumen.reading.own')
 

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, test } from 'node:test'
 import { slow } from '../../test/support/effort.ts'
 import { temporaryFolder } from '../../test/support/temporary-folder.ts'
 import { openSocketFolder, removeStaleSockets, socketPath, socketPathBytesMax } from './socket-folder.ts'
-import { UnixTcpNetwork } from '../node/platform/unix-tcp-network.ts'
+import { UnixTcpNetwork } from '../core/node/platform/unix-tcp-network.ts'
 
 const runtimeVariable = 'XDG_RUNTIME_DIR'
 const before = process.env[runtimeVariable]

@@ -1,5 +1,5 @@
 /**
- * Encrypted values: which values a system encrypts, and how to recognise one. `src/node/encryption/` does the work.
+ * Encrypted values: which values a system encrypts, and how to recognise one. `src/core/node/encryption/` does the work.
  *
  * In an encrypted system, services get an engine that encrypts what they write and decrypts what they read. So they compare,
  * replay and search values as in any other system. Only code that stores a value elsewhere uses `Encryption` itself.

@@ -1,5 +1,5 @@
 /**
- * Storage for bytes that all members share: a table beside the engine, or a bucket. `services/contents` gives each
+ * Storage for bytes that all members share: a table beside the engine, or a bucket. `core/contents` gives each
  * object a name that is never used again, and keeps track of the objects in the engine, so a store need not list them.
  *
  * What a method has written is durable when it resolves. Every method is safe to repeat, retries passing failures

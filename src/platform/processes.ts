@@ -116,7 +116,7 @@ export const supervisorVariable = 'CARDUMEN_SUPERVISOR'
 export const supervisorTag = 'supervisor'
 /** That mount's lease is as long as that of the member that runs the program. */
 export const supervisorLeaseVariable = 'CARDUMEN_SUPERVISOR_LEASE_MS'
-/** The command of the member under which a daemon's detached programs run (`src/node/detached/program-member.ts`). */
+/** The command of the member under which a daemon's detached programs run (`src/compute/node/detached/program-member.ts`). */
 export const supervisorCommand = 'supervisor'
 /** The lease of that member and of its mounts. With its margins, it outlasts a cut of five minutes. */
 export const programLeaseTtlMs = 330_000

@@ -1,6 +1,6 @@
 /**
  * A table beside the engine, in a database that programs use too. A program adds a row within its own transaction, and
- * members see it once that is committed. `src/store/staged-writes.ts` turns such rows into writes of the engine.
+ * members see it once that is committed. `src/core/store/staged-writes.ts` turns such rows into writes of the engine.
  *
  * Every method can fail like those of the engine.
  */
@@ -13,7 +13,7 @@ export const carriedPrefix = 'staged/carried/'
 export const carriedFeature = 'carried-writes'
 export const carriedMarkKey = `name/:${carriedFeature}`
 
-/** See `src/store/held-tally.ts`. PostgreSQL reads the pattern too. */
+/** See `src/core/store/held-tally.ts`. PostgreSQL reads the pattern too. */
 export const heldTallyKey = 'staged/held'
 export const heldTallyPattern: RegExp = /^([0-9]{1,16}) ([0-9]{1,9}) ([0-9]{1,16})$/
 

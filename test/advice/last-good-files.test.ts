@@ -6,9 +6,9 @@ import process from 'node:process'
 import { describe, it } from 'node:test'
 import { readRenewal } from '../../src/engines/postgres/connection/postgres-credentials.ts'
 import { passwordInFile } from '../../src/engines/postgres/connection/password-file.ts'
-import { capacityOf } from '../../src/node/detached/pool/host-capacity.ts'
-import { readHostFile } from '../../src/node/hosts/host-file.ts'
-import { homesOf, hostSetting } from '../../src/node/local/host-settings.ts'
+import { capacityOf } from '../../src/compute/node/detached/pool/host-capacity.ts'
+import { readHostFile } from '../../src/core/node/hosts/host-file.ts'
+import { homesOf, hostSetting } from '../../src/core/node/local/host-settings.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 interface Row {

@@ -88,8 +88,8 @@ export const recipes: Readonly<Record<string, Readonly<Record<string, readonly E
     PostgreSQL: [startsProgram],
     'Copies of the database': [words('cli/discard', "keeps a copy from refunding production's order")],
     'Copies and the bucket': [
-      commands('contents/database-copies', 'as a copy keeps what it stores or has copied'),
-      commands('contents/database-copies', 'collects again after the command that status names'),
+      commands('core/contents/database-copies', 'as a copy keeps what it stores or has copied'),
+      commands('core/contents/database-copies', 'collects again after the command that status names'),
     ],
   },
   report: { 'Availability and capacity': [shows] },

@@ -4,7 +4,7 @@ import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } 
 import { basename, dirname } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
-import { runningDaemons } from '../../src/node/local/daemon-records.ts'
+import { runningDaemons } from '../../src/core/node/local/daemon-records.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { furtherVariant, sample, type SkipOptions } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'

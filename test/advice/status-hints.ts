@@ -12,9 +12,9 @@ import { z } from 'zod'
 import type { ProblemKind } from '../../src/admin/problems/system-problem.ts'
 import { defineService, defineTopic, defineWork, step, type System } from '../../src/cardumen.ts'
 import { shellWord } from '../../src/os/command-word.ts'
-import { confirmedDatabaseKey } from '../../src/services/members/confirmed-database.ts'
+import { confirmedDatabaseKey } from '../../src/core/members/confirmed-database.ts'
 import type { Entry } from '../../src/platform/engine.ts'
-import { decodeRow, encodeRow } from '../../src/store/row-formats.ts'
+import { decodeRow, encodeRow } from '../../src/core/store/row-formats.ts'
 import type { Terminal } from '../package/fixtures/week/lab.ts'
 import { eventually } from '../support/eventually.ts'
 import type { AdviceLab } from './lab.ts'
@@ -380,7 +380,7 @@ export const hints: Readonly<Record<ProblemKind, Entries>> = {
   'objects-crashing': [
     {
       commands: /--retry$/,
-      reason: "The crashes would end the reader's program. test/durable/crashing-code.test.ts follows the hint.",
+      reason: "The crashes would end the reader's program. test/work/crashing-code.test.ts follows the hint.",
     },
   ],
   'alarm-late': onlyShows,

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { Mount } from '../../src/node/mount/mount.ts'
+import { Mount } from '../../src/files/node/mount/mount.ts'
 import { type Ended, ended } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
 import { type Machine, Machines } from '../hosts/enrolment/fixtures/machines.ts'
@@ -145,7 +145,7 @@ describe('a build', [slowWithFuse, slowWithEtcd].find(({ skip }) => skip !== fal
   it('has the files at a new path in a root folder that its user cannot write', async () => {
     const folder = (await folderWith({ word: 'found' })).slice(mount.folder.length)
     const script = `import { execFileSync } from 'node:child_process'
-      import { Mount } from '${pathOf('../../src/node/mount/mount.ts')}'
+      import { Mount } from '${pathOf('../../src/files/node/mount/mount.ts')}'
       const mount = await Mount.private({ home: '${a.home}' })
       const { file, args } = mount.commandLine('sh', ['-c', 'pwd -P; cmp word /no-other${folder}/word && cat word'], { path: '${folder}', mountPoint: '/no such/files', otherMountPoints: ['/no-other'] })
       try { execFileSync(file, args, { stdio: 'inherit' }) } finally { await mount.close() }`

@@ -7,7 +7,7 @@ import { groupsOf, needsWholeMachine, pathsOfShard, secondsAt } from '../../scri
 import { root } from '../../scripts/tools.ts'
 import { fc } from '../support/seeded-properties.ts'
 
-const folders = fc.constantFrom('src/kernel', 'test/cli', 'test/members', 'test/package')
+const folders = fc.constantFrom('src/kernel', 'test/cli', 'test/core/members', 'test/package')
 const tables = fc
   .array(fc.tuple(folders, fc.nat(200)), { maxLength: 60, size: 'max' })
   .map((rows) => Object.fromEntries(rows.map(([folder, seconds], index) => [`${folder}/f${index}.test.ts`, seconds])))

@@ -54,7 +54,9 @@ it("a change of one of the lab's algorithms selects its tests, and none of the k
   const selected = affectedTests(codeFiles(root), ['src/lab/election/bully-election.ts'])
   assert.ok(selected.some((path) => path.startsWith('src/lab/election/')))
   assert.deepEqual(
-    selected.filter((path) => /^src\/(?:kernel|services|threads|engines)\//.test(path)),
+    selected.filter((path) =>
+      /^src\/(?:kernel|core|coordination|work|files|compute|system|threads|engines)\//.test(path),
+    ),
     [],
   )
 })

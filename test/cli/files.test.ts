@@ -10,7 +10,7 @@ import { defineService, type System } from '../../src/cardumen.ts'
 import { download } from '../../src/cli/files/file-download.ts'
 import { upload } from '../../src/cli/files/file-upload.ts'
 import type { FileJob } from '../../src/cli/files/file-transfer.ts'
-import type { Files } from '../../src/services/files/interface.ts'
+import type { Files } from '../../src/files/storage/interface.ts'
 import { slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { ended, Sandbox } from './fixtures/sandbox.ts'
@@ -281,7 +281,7 @@ it('the start of a command does not load the client of the directory', () => {
     env: { ...process.env, STAGED_CODE: '' },
   })
   assert.match(loaded, /files\/file-commands\.ts/)
-  assert.doesNotMatch(loaded, /services\/[\w/]+\/client\.ts/)
+  assert.doesNotMatch(loaded, /src\/(?:core|coordination|work|files|compute)\/(?:[\w/]+\/)?client\.ts/)
 })
 
 describe('put', () => {

@@ -5,9 +5,9 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { it } from 'node:test'
 import { promisify } from 'node:util'
-import { join } from '../../src/node/join.ts'
-import { rememberedPath } from '../../src/node/local/remembered-system.ts'
-import { checkSqliteIsMeant } from '../../src/node/local/system-choice.ts'
+import { join } from '../../src/system/node/join.ts'
+import { rememberedPath } from '../../src/core/node/local/remembered-system.ts'
+import { checkSqliteIsMeant } from '../../src/core/node/local/system-choice.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 
 it('a process that may not create a system joins only one that exists', async () => {
@@ -28,7 +28,7 @@ for (const encoding of ['utf8', 'utf16le'] as const)
     await using box = new Sandbox()
     const file = resolve(box.folder, 'marked.env')
     writeFileSync(file, '\uFEFFCARDUMEN_ENGINE=postgres://app@127.0.0.1/shop\n', encoding)
-    const module = new URL('../../src/node/local/state-folder.ts', import.meta.url).href
+    const module = new URL('../../src/core/node/local/state-folder.ts', import.meta.url).href
     const program = `(await import(${JSON.stringify(module)})).stateFolderOf({})`
     const choosing = promisify(execFile)(process.execPath, [`--env-file=${file}`, '--input-type=module', '-e', program])
     await assert.rejects(choosing, { stderr: /misread an environment file/ })

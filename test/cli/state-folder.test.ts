@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import process from 'node:process'
 import { DatabaseSync } from 'node:sqlite'
 import { describe, it } from 'node:test'
-import { networkFileSystem } from '../../src/node/local/state-folder.ts'
+import { networkFileSystem } from '../../src/core/node/local/state-folder.ts'
 import { onlyIf } from '../support/effort.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { defineWork } from '../../src/cardumen.ts'
-import * as talker from '../durable/fixtures/talker.ts'
+import * as talker from '../work/fixtures/talker.ts'
 import { slow } from '../support/effort.ts'
 import { until } from '../support/until.ts'
 import { Sandbox } from './fixtures/sandbox.ts'
@@ -12,7 +12,7 @@ it('shows the lines, events and progress of a run, wherever its function is', sl
   const system = await box.member('m1')
   const work = defineWork('talker', { ...talker })
   await system.serve(work)
-  const onThreads = system.import<typeof talker>(new URL('../durable/fixtures/talker.ts', import.meta.url))
+  const onThreads = system.import<typeof talker>(new URL('../work/fixtures/talker.ts', import.meta.url))
   const workRuns = async (...words: string[]): Promise<string> => (await box.run(['work', 'runs', ...words])).stdout
   for (const [key, functions] of Object.entries({ named: system.open(work), file: onThreads })) {
     const run = await functions.talk.with({ key }).start()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { type CardumenError, defineService, type System } from '../../src/cardumen.ts'
-import type { RemoteModule } from '../../src/services/compute/jobs/remote-module.ts'
+import type { RemoteModule } from '../../src/compute/jobs/remote-module.ts'
 import type * as Jobs from './fixtures/jobs.ts'
 import { newSystem, type RunningSystem } from './fixtures/members.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { CardumenError } from '../../src/cardumen.ts'
-import { allocations } from '../../src/services/compute/jobs/allocator.ts'
+import { allocations } from '../../src/compute/jobs/allocator.ts'
 import { slow } from '../support/effort.ts'
 import type * as Jobs from './fixtures/jobs.ts'
 import { newSystem } from './fixtures/members.ts'

@@ -1,8 +1,8 @@
 /** One function over many items. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import type { MapProgress } from '../../src/services/compute/jobs/remote-map.ts'
-import type { RemoteModule } from '../../src/services/compute/jobs/remote-module.ts'
+import type { MapProgress } from '../../src/compute/jobs/remote-map.ts'
+import type { RemoteModule } from '../../src/compute/jobs/remote-module.ts'
 import type * as Jobs from './fixtures/jobs.ts'
 import { newSystem, type RunningSystem } from './fixtures/members.ts'
 

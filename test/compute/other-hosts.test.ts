@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync
 import { dirname, join } from 'node:path'
 import { after, before, beforeEach, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { RunClient } from '../../src/services/compute/client.ts'
-import type { RemoteModule } from '../../src/services/compute/jobs/remote-module.ts'
-import { ProjectFiles } from '../../src/node/jobs/project-files.ts'
+import { RunClient } from '../../src/compute/client.ts'
+import type { RemoteModule } from '../../src/compute/jobs/remote-module.ts'
+import { ProjectFiles } from '../../src/compute/node/jobs/project-files.ts'
 import { slow } from '../support/effort.ts'
 import { newSystem, type RunningSystem } from './fixtures/members.ts'
 

@@ -4,9 +4,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { getPriority, tmpdir } from 'node:os'
 import { after, before, describe, it } from 'node:test'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
-import { Process, Run } from '../../src/services/compute/interface.ts'
-import { outputKeptBytesMax, type ProgramOutput } from '../../src/services/compute/programs/remote-program.ts'
-import type { RunServer } from '../../src/services/compute/server.ts'
+import { Process, Run } from '../../src/compute/interface.ts'
+import { outputKeptBytesMax, type ProgramOutput } from '../../src/compute/programs/remote-program.ts'
+import type { RunServer } from '../../src/compute/server.ts'
 import { until } from '../support/until.ts'
 import { newSystem, type RunningSystem } from './fixtures/members.ts'
 
@@ -207,7 +207,7 @@ async function newCaller(
   system: RunningSystem,
 ): Promise<{ start(module: URL): Promise<number>; close(): Promise<void> }> {
   const { join } = await import('../../src/cardumen.ts')
-  const { RunClient } = await import('../../src/services/compute/client.ts')
+  const { RunClient } = await import('../../src/compute/client.ts')
   const second = await join({ home: system.home, name: 'second' })
   const client = new RunClient(second.internals.member)
   return {

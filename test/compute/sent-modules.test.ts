@@ -4,7 +4,7 @@ import { existsSync, globSync, readFileSync, rmSync, statSync, writeFileSync } f
 import { join as joinPath } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { defineService, join, type System } from '../../src/cardumen.ts'
-import type { ProgramOptions } from '../../src/services/compute/programs/remote-program.ts'
+import type { ProgramOptions } from '../../src/compute/programs/remote-program.ts'
 import { isAlive } from '../cli/fixtures/sandbox.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
 import { assertFails, type Machine, Machines } from '../hosts/enrolment/fixtures/machines.ts'

@@ -9,7 +9,7 @@ import type { Disk } from '../../src/platform/disk.ts'
 import { isCardumenError } from '../../src/base/cardumen-error.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { VirtualDisk } from '../../src/simulator/disk/virtual-disk.ts'
-import { openDisk } from '../../src/node/platform/folder-disk.ts'
+import { openDisk } from '../../src/core/node/platform/folder-disk.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 /** `folder`: only for the real disk, above the disk's own. */

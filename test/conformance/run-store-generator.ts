@@ -5,7 +5,7 @@
  * The time of claims lies shortly before the store's clock, and every other time is either near it or hours ahead. So
  * no result depends on how long the test takes.
  */
-import { isFinished } from '../../src/platform/claims/lines.ts'
+import { isFinished } from '../../src/run-store/claims/lines.ts'
 import { type Random, seededRandom } from '../../src/base/random.ts'
 import {
   type Among,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { describe, it } from 'node:test'
-import { KeyedRunStore } from '../../src/platform/keyed-runs/keyed-run-store.ts'
+import { KeyedRunStore } from '../../src/run-store/keyed-runs/keyed-run-store.ts'
 import { revision } from '../../src/base/identifiers.ts'
 import { operationsPerTransactionMax, type Transaction } from '../../src/platform/engine.ts'
 import { operationsOf, type RunWrite } from '../../src/platform/run-store.ts'

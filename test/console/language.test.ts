@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
-import { intervalInWords } from '../../src/services/durable/schedules/calendar.ts'
-import { patternInWords } from '../../src/services/durable/schedules/pattern-words.ts'
+import { intervalInWords } from '../../src/work/schedules/calendar.ts'
+import { patternInWords } from '../../src/work/schedules/pattern-words.ts'
 import { fc } from '../support/seeded-properties.ts'
 
 const folder = join(root, 'src/console/page')
@@ -81,7 +81,10 @@ describe("the Spanish of the server's texts", () => {
   }
 
   it('has only sentences whose words the server still says', async (test) => {
-    const files = globSync('src/{admin,console/work,services}/**/*.ts', { cwd: root, exclude: ['**/*.test.ts'] })
+    const files = globSync('src/{admin,console/work,core,coordination,work,files,compute,system}/**/*.ts', {
+      cwd: root,
+      exclude: ['**/*.test.ts'],
+    })
     const source = files.map((file) => readFileSync(join(root, file), 'utf8')).join('\n')
     // The server joins these from smaller parts.
     const joined =

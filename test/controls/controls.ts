@@ -1,8 +1,8 @@
 /** The driver of each control. */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { discardWork } from '../../src/services/discard.ts'
-import { pauseWork, resumeWork } from '../../src/services/members/work-pause.ts'
+import { discardWork } from '../../src/system/discard.ts'
+import { pauseWork, resumeWork } from '../../src/core/members/work-pause.ts'
 import { untilTime } from './run-kinds.ts'
 import type { Piece, Site, Stop } from './site.ts'
 import type { Control } from './table.ts'

@@ -1,7 +1,7 @@
 /** The driver of each kind of work. Those of runs are in `run-kinds.ts`, and those of daemons in `program-kinds.ts`. */
 import { recoverWith } from '../../src/base/cardumen-error.ts'
-import { alarmPrefixOf } from '../../src/services/durable/objects/rows.ts'
-import type { System } from '../../src/services/system.ts'
+import { alarmPrefixOf } from '../../src/work/objects/rows.ts'
+import type { System } from '../../src/system/system.ts'
 import { blockerOf, Clock, Orders, subscriber } from './fixtures/application.ts'
 import * as programs from './program-kinds.ts'
 import * as runs from './run-kinds.ts'

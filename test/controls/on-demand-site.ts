@@ -1,5 +1,5 @@
 /** A simulated site without a permanent worker: a cron calls `workOff` in a new process each time. It also stages writes. */
-import type { System } from '../../src/services/system.ts'
+import type { System } from '../../src/system/system.ts'
 import type { World } from '../../src/simulator/members/world.ts'
 import { tolerate } from '../../src/simulator/runs/system-run.ts'
 import { SimulatedSql, stagedTableOf } from '../support/simulated-sql.ts'

@@ -1,16 +1,16 @@
 /** The drivers of the kinds of work that daemons execute: programs and kept services. */
 import assert from 'node:assert/strict'
 import { recoverWith } from '../../src/base/cardumen-error.ts'
-import { detach, type DetachOptions, resubmit } from '../../src/services/detached/client.ts'
+import { detach, type DetachOptions, resubmit } from '../../src/compute/detached/client.ts'
 import {
   type Detached,
   findDetached,
   latestInputOf,
   listDetached,
   listItems,
-} from '../../src/services/detached/inspect.ts'
-import { type Plan, queuePath } from '../../src/services/detached/interface.ts'
-import type { System } from '../../src/services/system.ts'
+} from '../../src/compute/detached/inspect.ts'
+import { type Plan, queuePath } from '../../src/compute/detached/interface.ts'
+import type { System } from '../../src/system/system.ts'
 import { attempts, blockerOf } from './fixtures/application.ts'
 import { causeOf, untilTime } from './run-kinds.ts'
 import type { capacity, Facts, KindDriver, Piece, Site, Terms } from './site.ts'

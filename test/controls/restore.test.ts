@@ -1,7 +1,7 @@
 /** What the table's cells do not show of a restore: work that may begin only once, and the attempts of messages. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { existingRun } from '../../src/services/durable/runs/state/rows.ts'
+import { existingRun } from '../../src/work/runs/state/rows.ts'
 import { firstRelease } from './controls.ts'
 import { Orders, shop, subscriber } from './fixtures/application.ts'
 import { simulated } from './simulated-site.ts'

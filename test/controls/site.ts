@@ -1,6 +1,6 @@
 /** What the drivers of kinds and controls need of the simulator, or of real processes, and what a driver of a kind provides. */
 import type { Problem } from '../../src/admin/problems/system-problem.ts'
-import type { System } from '../../src/services/system.ts'
+import type { System } from '../../src/system/system.ts'
 import type { Ledger } from './fixtures/ledger.ts'
 import type { Moment } from './table.ts'
 

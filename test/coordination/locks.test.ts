@@ -1,9 +1,9 @@
-/** Holders of a lock that are stopped and killed, as real processes. `src/services/coordination/locks/` has the cases in virtual time. */
+/** Holders of a lock that are stopped and killed, as real processes. `src/coordination/locks/` has the cases in virtual time. */
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'
 import { it } from 'node:test'
 import type { JoinOptions, System } from '../../src/cardumen.ts'
-import { listQueues } from '../../src/services/coordination/locks/client.ts'
+import { listQueues } from '../../src/coordination/locks/client.ts'
 import { MemberProcess } from '../kernel/calls/fixtures/member-process.ts'
 import { TestSystem, within } from '../kernel/calls/fixtures/test-system.ts'
 import { slow } from '../support/effort.ts'

@@ -68,19 +68,19 @@ function translates(name: string, rows: Rows, test: (bed: JobBed) => Promise<voi
 
 /** These need a database, threads or a command. Each has the file of its tests, and a text that they use. */
 const testedElsewhere: readonly (readonly [Rows, file: string, text: string])[] = [
-  [{ pg: ['option `db`'] }, 'test/durable/database-transactions', 'rolled back'],
-  [{ dbos: ['data source'] }, 'test/durable/database-transactions', '50 rows for 50 bookings'],
-  [{ dbos: ['DBOSClient'] }, 'test/durable/database-transactions', 'without being a member'],
+  [{ pg: ['option `db`'] }, 'test/work/database-transactions', 'rolled back'],
+  [{ dbos: ['data source'] }, 'test/work/database-transactions', '50 rows for 50 bookings'],
+  [{ dbos: ['DBOSClient'] }, 'test/work/database-transactions', 'without being a member'],
   [{ dbos: ['DBOS.now'] }, 'test/testing/time', 'step.now()'],
-  [{ bullmq: ['sandboxed'] }, 'test/durable/neighbours', '.import'],
-  [{ bullmq: ['updateProgress'] }, 'test/durable/events', 'progress'],
-  [{ inngest: ['realtime'] }, 'test/durable/events', 'emit'],
-  [{ pg: ['`stop`'] }, 'test/durable/work', '.close()'],
-  [{ durable: ['converting'] }, 'src/services/durable/objects/stored-state', 'migrations'],
-  [{ bullmq: ['defaultJobOptions'] }, 'test/durable/defaults', 'the defaults give a run'],
-  [{ temporal: ['pinned'] }, 'test/durable/pinned', 'stays on its release'],
+  [{ bullmq: ['sandboxed'] }, 'test/work/neighbours', '.import'],
+  [{ bullmq: ['updateProgress'] }, 'test/work/events', 'progress'],
+  [{ inngest: ['realtime'] }, 'test/work/events', 'emit'],
+  [{ pg: ['`stop`'] }, 'test/work/work', '.close()'],
+  [{ durable: ['converting'] }, 'src/work/objects/stored-state', 'migrations'],
+  [{ bullmq: ['defaultJobOptions'] }, 'test/work/defaults', 'the defaults give a run'],
+  [{ temporal: ['pinned'] }, 'test/work/pinned', 'stays on its release'],
   [{ temporal: ['replaying'] }, 'test/cli/work-check', 'check'],
-  [{ temporal: ['time-skipping'] }, 'test/durable/job-options', 'skipped time'],
+  [{ temporal: ['time-skipping'] }, 'test/work/job-options', 'skipped time'],
   [{ temporal: ['Web UI'], inngest: ['Dev Server'] }, 'test/console/work-operations', 'runs'],
 ]
 

@@ -16,7 +16,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     ],
   },
   'A value that was changed in the database': {
-    'src/node/encryption/cipher.test.ts': ['a value with any bit changed, or cut anywhere, is not read'],
+    'src/core/node/encryption/cipher.test.ts': ['a value with any bit changed, or cut anywhere, is not read'],
     'test/secrets/encryption.test.ts': [
       'a damaged value sets its run aside, and the run continues when the bytes are back',
     ],
@@ -35,12 +35,12 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
   // Erasure
   'After an erasure by tag': {
     'test/secrets/planted-texts.test.ts': ["an erasure leaves none of the customer's texts"],
-    'src/services/durable/runs/erase/erasure.test.ts': [
+    'src/work/runs/erase/erasure.test.ts': [
       'lets the runs clean up, leaves nothing of them, and changes nothing of another customer',
     ],
   },
   'An erasure that has left something': {
-    'src/services/durable/runs/erase/erasure.test.ts': ['names a run that cannot clean up, and ends it with force'],
+    'src/work/runs/erase/erasure.test.ts': ['names a run that cannot clean up, and ends it with force'],
   },
 
   // Capabilities
@@ -114,11 +114,17 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     ],
   },
   'A capability without a holder works for anyone who reads it': {
-    'test/naming/resources/unprotected.test.ts': ['a capability without a holder from anyone who has read its text'],
+    'test/core/naming/resources/unprotected.test.ts': [
+      'a capability without a holder from anyone who has read its text',
+    ],
   },
   'Calls and streams that have started continue when their capability is revoked or expires': {
-    'test/naming/resources/unprotected.test.ts': ['from a stream that had begun before its capability was revoked'],
-    'test/naming/directory/watches.test.ts': ['whose capability was revoked ends with an error, at the next change'],
+    'test/core/naming/resources/unprotected.test.ts': [
+      'from a stream that had begun before its capability was revoked',
+    ],
+    'test/core/naming/directory/watches.test.ts': [
+      'whose capability was revoked ends with an error, at the next change',
+    ],
   },
   "The server's wall clock decides about expiry": {
     'src/kernel/capabilities/identity.test.ts': [
@@ -255,7 +261,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/hosts/enrolment/tokens.test.ts': ['a token of another system is refused'],
   },
   'Other hosts cannot read the credentials that wait for a new host': {
-    'src/node/hosts/token.test.ts': ['the key that the engine stores does not unseal the credentials'],
+    'src/core/node/hosts/token.test.ts': ['the key that the engine stores does not unseal the credentials'],
   },
   'With etcd 3.4.42, 3.5.28, 3.6.9 or later': {
     'test/hosts/enrolment/init.test.ts': [
@@ -338,32 +344,32 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
 
   // Directory
   "A look-up gives at most the union of the masks of the caller's columns": {
-    'src/services/naming/directory/column-access.test.ts': [
+    'src/core/naming/directory/column-access.test.ts': [
       'grant the union of the masks of the columns held, and no more than the capability of the row',
       'never give more to a caller that changes them without the column of the owner',
     ],
-    'src/services/naming/directory/structure.test.ts': [
+    'src/core/naming/directory/structure.test.ts': [
       'carries no more rights to another directory than its mover could look up',
     ],
   },
   'Without a column, there is no way through a directory': {
-    'src/services/naming/directory/column-access.test.ts': [
+    'src/core/naming/directory/column-access.test.ts': [
       'end where a column ends: beyond a directory its holder has what the masks leave of it',
     ],
   },
   'If the masks of a row leave nothing': {
-    'src/services/naming/directory/structure.test.ts': [
+    'src/core/naming/directory/structure.test.ts': [
       'that is hidden is counted for owners only, and does not show by there being more',
       'that is hidden shows in no page of a listing, and does not hide those behind it',
       'tells three things apart: no such name, a name whose server is gone, and one that may not be seen',
     ],
-    'test/naming/directory/large.test.ts': [
+    'test/core/naming/directory/large.test.ts': [
       'is listed in bounded calls by a client that sees almost nothing, with positions that reveal no name',
     ],
-    'src/services/naming/directory/column-access.test.ts': ['that leave nothing hide a row from all but owners'],
+    'src/core/naming/directory/column-access.test.ts': ['that leave nothing hide a row from all but owners'],
   },
   'Names that could be misread are refused': {
-    'src/services/naming/directory/row-names.test.ts': [
+    'src/core/naming/directory/row-names.test.ts': [
       'may not be …, and the refusal says why',
       'is refused where a single Latin letter of a word was replaced by a look-alike',
       'is never repeated in a refusal',
@@ -373,72 +379,66 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/cli/files.test.ts': ['is marked in every list, and refused by enter'],
   },
   'A move, copy or replacement of a file gives no column more than its masks did': {
-    'src/services/files/files.test.ts': ['stays private when it is …'],
+    'src/files/storage/files.test.ts': ['stays private when it is …'],
     'test/files/dav/gateway.test.ts': [
       'gives no column more rights by a move or a copy than the source and the destination gave',
     ],
   },
   'A directory server that was replaced can no longer write': {
-    'src/services/naming/directory/directory-store.test.ts': ['writes nothing any more, and says that it did not run'],
+    'src/core/naming/directory/directory-store.test.ts': ['writes nothing any more, and says that it did not run'],
   },
   'Requests from modified clients are checked too': {
-    'src/services/naming/directory/structure.test.ts': [
-      'refuses names and row counts that our client would never send',
-    ],
+    'src/core/naming/directory/structure.test.ts': ['refuses names and row counts that our client would never send'],
   },
   'With any column, one can see the number of changes of a directory': {
-    'test/naming/resources/unprotected.test.ts': [
+    'test/core/naming/resources/unprotected.test.ts': [
       'the number of changes of a directory from those who do not see the changed rows',
     ],
   },
   '`l` and `1`, `O` and `0`, and similar characters within one script make different names': {
-    'test/naming/resources/unprotected.test.ts': ['a reader from two names that look alike within one script'],
+    'test/core/naming/resources/unprotected.test.ts': ['a reader from two names that look alike within one script'],
   },
 
   // Locks, leaders, queues, topics and durable objects
   'Creating, holding and observing a lock': {
-    'src/services/naming/resources/resources.test.ts': [
+    'src/core/naming/resources/resources.test.ts': [
       'follows the masks and rights of the directory',
       'follows the restrictions of its capability',
     ],
   },
   'A revoked capability starts no wait': {
-    'src/services/naming/resources/resources.test.ts': [
+    'src/core/naming/resources/resources.test.ts': [
       'can be revoked and destroyed, which members notice within a second',
     ],
   },
   'Removing the name under which a lock was created does not give it a second holder': {
-    'src/services/naming/resources/resources.test.ts': [
+    'src/core/naming/resources/resources.test.ts': [
       'keeps its id when it or a directory above it is removed, from whichever root it is created again',
     ],
   },
   'Adding jobs to a queue, managing and observing it need their rights': {
-    'src/services/durable/queues/queues.test.ts': ['lets a capability add jobs without steering'],
+    'src/work/queues/queues.test.ts': ['lets a capability add jobs without steering'],
   },
   'A former owner cannot write to the engine under its fence': {
     'src/kernel/ownership.test.ts': ['follows earlier ones, and tells its own condition from the fence'],
   },
 
   'Publishing, subscribing and managing a topic': {
-    'src/services/coordination/topics/client.test.ts': [
-      'follows its capability, and ends a loop whose capability is revoked',
-    ],
+    'src/coordination/topics/client.test.ts': ['follows its capability, and ends a loop whose capability is revoked'],
   },
 
   'Each operation of a durable object': {
-    'src/services/durable/objects/client.test.ts': [
+    'src/work/objects/client.test.ts': [
       'needs the right of its operation, and the rights of the directory to create it',
     ],
   },
   'A revocation or a new mask applies': {
-    'src/services/durable/objects/client.test.ts': [
-      'is not looked up again until its path changes or its capability is revoked',
-    ],
+    'src/work/objects/client.test.ts': ['is not looked up again until its path changes or its capability is revoked'],
   },
 
   // Environment of programs
   'A program that the system starts has exactly the capabilities that it is given': {
-    'test/naming/resources/environment.test.ts': [
+    'test/core/naming/resources/environment.test.ts': [
       'may do no more than the root that it was given allows',
       'has no directory if it was given nothing',
       'cannot be given more by a variable among its others',
@@ -457,10 +457,12 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/console/programs.test.ts': ['shows its variables to its person on request'],
   },
   'Members that are asked about their programs do not reveal the capabilities of those programs': {
-    'test/naming/resources/environment.test.ts': ['is not shown with its capabilities to callers that ask about it'],
+    'test/core/naming/resources/environment.test.ts': [
+      'is not shown with its capabilities to callers that ask about it',
+    ],
   },
   'A program that removes its environment variable is like any program from a shell': {
-    'test/naming/resources/unprotected.test.ts': [
+    'test/core/naming/resources/unprotected.test.ts': [
       'the root directory from a program of the same user that puts aside what it was given',
     ],
   },
@@ -472,7 +474,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'src/kernel/standard/standard-revoke.test.ts': ['counts though the audit cannot be written, and says so'],
   },
   'The audit names the user and the member': {
-    'src/services/naming/directory/structure.test.ts': [
+    'src/core/naming/directory/structure.test.ts': [
       'records each change in the audit, with its caller and without secrets',
     ],
     'test/cli/capabilities.test.ts': ['is in the audit, with who did it, and without any secret'],
@@ -506,7 +508,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
   },
   'Where a program has put a capability': {
     'src/base/safe-text.test.ts': ['redacts …'],
-    'test/members/telemetry/spans.test.ts': ['carry the code of an error, and whether the call ran'],
+    'test/core/members/telemetry/spans.test.ts': ['carry the code of an error, and whether the call ran'],
     'test/cli/work-runs.test.ts': ['shows neither a secret nor a control character of an error'],
   },
   'Errors and printed lines of runs': {
@@ -519,9 +521,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     ],
   },
   'An environment variable that cannot be read is not repeated in the error': {
-    'src/services/naming/environment.test.ts': [
-      'that are damaged are refused with an error that repeats nothing of them',
-    ],
+    'src/core/naming/environment.test.ts': ['that are damaged are refused with an error that repeats nothing of them'],
   },
 
   // The engine's file
@@ -529,7 +529,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/engines/failures.test.ts': ['makes it for its user only'],
   },
   'Everything in it but': {
-    'test/naming/resources/unprotected.test.ts': [
+    'test/core/naming/resources/unprotected.test.ts': [
       'the root directory from a process of the same user that opens the engine’s file',
     ],
   },
@@ -542,7 +542,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     ],
   },
   'Only holders of `create` can start programs': {
-    'test/naming/resources/standard-operations.test.ts': [
+    'test/core/naming/resources/standard-operations.test.ts': [
       'is started only by a holder of "create"',
       'tells a holder of "read" how it is, and lets only one of "destroy" end it',
     ],
@@ -557,7 +557,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/compute/executables.test.ts': ['gets its arguments as they are, without a shell'],
   },
   "Jobs and programs from a host's own files run with all rights of the user": {
-    'test/naming/resources/unprotected.test.ts': [
+    'test/core/naming/resources/unprotected.test.ts': [
       'the root directory from a program of the same user that puts aside what it was given',
     ],
   },
@@ -567,13 +567,13 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/compute/sent-modules.test.ts': ['cannot read or write outside its bundle, or start a process'],
   },
   'The loopback port on which a member syncs': {
-    'src/node/platform/sync-relay.test.ts': ['refuses other paths, and callers without the secret'],
+    'src/core/node/platform/sync-relay.test.ts': ['refuses other paths, and callers without the secret'],
   },
   'A damaged bundle does not run': {
     'test/compute/sent-modules.test.ts': [
       'is fetched again if its files are corrupt, and does not run if every copy is',
     ],
-    'src/node/bundles/bundle-folder.test.ts': [
+    'src/compute/node/bundles/bundle-folder.test.ts': [
       'is not unpacked with another hash, a wrong size, or a path that leaves its folder',
     ],
   },
@@ -594,7 +594,7 @@ export const securityClaims: Readonly<Record<string, Tests>> = {
     'test/compute/user-processes.test.ts': ['cannot join, open the engine, or leave its folders'],
   },
   'Its member calls only capabilities for it': {
-    'src/services/compute/user-processes/server.test.ts': ['refuses names, bound capabilities and malformed requests'],
+    'src/compute/user-processes/server.test.ts': ['refuses names, bound capabilities and malformed requests'],
   },
 
   // Gateways

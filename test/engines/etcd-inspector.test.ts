@@ -7,7 +7,7 @@ import { describe, it } from 'node:test'
 import { etcdProblems } from '../../src/admin/host-health.ts'
 import { hostAndPort } from '../../src/engines/etcd/etcd-address.ts'
 import { EtcdInspector } from '../../src/engines/etcd/etcd-inspector.ts'
-import { createAuthority, issueLeaf } from '../../src/node/hosts/certificates.ts'
+import { createAuthority, issueLeaf } from '../../src/core/node/hosts/certificates.ts'
 import { EtcdRelay } from './fixtures/etcd-relay.ts'
 import { slowWithEtcd, startEtcd } from './fixtures/etcd.ts'
 

@@ -10,7 +10,7 @@ import { openPostgresEngine } from '../../src/engines/postgres/postgres-engine.t
 import { viewsScript } from '../../src/engines/postgres/runs/views-sql.ts'
 import { routinesSql, upgradeScript } from '../../src/engines/postgres/postgres-schema.ts'
 import { PostgresTransfer } from '../../src/engines/postgres/postgres-transfer.ts'
-import { isReplicated, ownQueryOf } from '../../src/services/durable/replay/replicated-commit.ts'
+import { isReplicated, ownQueryOf } from '../../src/work/replay/transactions/replicated-commit.ts'
 import { bytes, textOf } from '../conformance/engine-assertions.ts'
 import { needsPooler, needsPostgres, TestPostgres } from '../support/postgres.ts'
 import { overloadCatalog, shadowCatalog } from '../support/shadow-catalog.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { join } from '../../src/cardumen.ts'
-import { collect, setGraceMs } from '../../src/services/files/client.ts'
+import { collect, setGraceMs } from '../../src/files/storage/client.ts'
 import { slowWithEtcd } from '../engines/fixtures/etcd.ts'
 import { Machines } from '../hosts/enrolment/fixtures/machines.ts'
 import { until } from '../support/until.ts'

@@ -5,9 +5,9 @@ export const cancellationMutants: readonly TestedMutant[] = [
   {
     name: 'cancel-many-in-given-order',
     breaks: 'A parent takes the cancellation of its child for a failure, and continues.',
-    file: 'src/services/durable/runs/control/cancellation.ts',
+    file: 'src/work/runs/control/cancellation.ts',
     find: 'parentsFirst(selected, sharedCalls)',
     replace: '[selected]',
-    test: { file: 'src/services/durable/runs/control/cancellation.test.ts' },
+    test: { file: 'src/work/runs/control/cancellation.test.ts' },
   },
 ]

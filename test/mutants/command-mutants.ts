@@ -27,7 +27,7 @@ export const commandMutants: readonly TestedMutant[] = [
     file: 'src/cli/durable/purge-runs.ts',
     find: 'all.add(each)',
     replace: 'void each',
-    test: { file: 'test/durable/deletion.test.ts', title: 'counts children in a dry run' },
+    test: { file: 'test/work/deletion.test.ts', title: 'counts children in a dry run' },
   },
   {
     name: 'cli-detach-waits-out-pause',

@@ -6,13 +6,13 @@
  */
 import type { Mutant } from './mutant.ts'
 
-const access = 'src/services/naming/directory/column-access.ts'
-const edits = 'src/services/naming/directory/edits.ts'
-const feed = 'src/services/naming/directory/feeds.ts'
-const reads = 'src/services/naming/directory/directory-reads.ts'
-const server = 'src/services/naming/directory/server.ts'
-const store = 'src/services/naming/directory/directory-store.ts'
-const client = 'src/services/naming/directory/client.ts'
+const access = 'src/core/naming/directory/column-access.ts'
+const edits = 'src/core/naming/directory/edits.ts'
+const feed = 'src/core/naming/directory/feeds.ts'
+const reads = 'src/core/naming/directory/directory-reads.ts'
+const server = 'src/core/naming/directory/server.ts'
+const store = 'src/core/naming/directory/directory-store.ts'
+const client = 'src/core/naming/directory/client.ts'
 
 const ofRows: readonly Mutant[] = [
   {
@@ -31,12 +31,12 @@ const ofRows: readonly Mutant[] = [
     replace: 'fitting([...conditions])',
     scenarios: ['directory', 'directory-watch'],
     survives:
-      'a change is conditional on everything that it was based on; the fence keeps out a server whose capability was revoked in the meantime. src/services/naming/directory/directory-store.test.ts finds it',
+      'a change is conditional on everything that it was based on; the fence keeps out a server whose capability was revoked in the meantime. src/core/naming/directory/directory-store.test.ts finds it',
   },
   {
     name: 'directory-changes-in-two-transactions',
     breaks: 'Of an install or a move, one row is written first, and the rest afterwards.',
-    file: 'src/services/naming/directory/directory-writes.ts',
+    file: 'src/core/naming/directory/directory-writes.ts',
     find: 'store.write(conditions, all)',
     replace: 'store.write(conditions, all.slice(0, 1)).then((first) => first && store.write([], all.slice(1)))',
     scenarios: ['directory'],
@@ -92,7 +92,7 @@ const ofRows: readonly Mutant[] = [
   {
     name: 'directory-lookup-from-memory',
     breaks: 'A look-up is answered from the cache although the caller did not allow that.',
-    file: 'src/services/naming/directory/client.ts',
+    file: 'src/core/naming/directory/client.ts',
     find: 'const known = maxAgeMs > 0 ? this.#cache.find(path, this.#connection.now() - maxAgeMs) : undefined',
     replace: 'const known = this.#cache.find(path, this.#connection.now() - maxAgeMs - 1_000)',
     scenarios: ['directory'],
@@ -111,7 +111,7 @@ const ofWatches: readonly Mutant[] = [
   {
     name: 'directory-head-not-rewritten',
     breaks: 'A change of rows does not change the sequence number of the directory.',
-    file: 'src/services/naming/directory/directory-writes.ts',
+    file: 'src/core/naming/directory/directory-writes.ts',
     find: '...after.map(({ put }) => put), ',
     replace: '',
     scenarios: ['directory-watch'],
@@ -119,7 +119,7 @@ const ofWatches: readonly Mutant[] = [
   {
     name: 'directory-head-tells-of-one-change',
     breaks: 'If a transaction makes several changes, watchers learn of only one.',
-    file: 'src/services/naming/directory/transaction-plan.ts',
+    file: 'src/core/naming/directory/transaction-plan.ts',
     find: '{ ...head.value, count, changes, ...times }',
     replace: '{ ...head.value, count, changes: changes.slice(-1), ...times }',
     scenarios: ['directory-watch'],

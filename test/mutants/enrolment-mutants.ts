@@ -6,7 +6,7 @@ export const enrolmentMutants: readonly TestedMutant[] = [
     name: 'enrolment-expulsion-frees-identities',
     breaks:
       'The identities of an expelled host are free at once, while a member that is cut off still acts as their owner.',
-    file: 'src/node/hosts/administration.ts',
+    file: 'src/core/node/hosts/administration.ts',
     find: 'await reserveIdentities(engine, client, new Set(members.map((row) => row.entry.lease)))',
     replace: '',
     reverts: '346f7649',
@@ -18,7 +18,7 @@ export const enrolmentMutants: readonly TestedMutant[] = [
   {
     name: 'enrolment-copy-acts-as-original',
     breaks: 'A machine with a copy of host.json starts as the original host, and removes it by leaving.',
-    file: 'src/node/hosts/copied-host.ts',
+    file: 'src/core/node/hosts/copied-host.ts',
     find: 'if (runsHere()) return',
     replace: 'return',
     reverts: '497d1ce6',
@@ -27,7 +27,7 @@ export const enrolmentMutants: readonly TestedMutant[] = [
   {
     name: 'enrolment-password-keeps-blanks',
     breaks: 'The blank lines that an editor leaves in a password file count as part of the password.',
-    file: 'src/node/hosts/root-access.ts',
+    file: 'src/core/node/hosts/root-access.ts',
     find: ')?.trim()',
     replace: String.raw`)?.replace(/\r?\n$/, '')`,
     reverts: 'ed941b9b',
@@ -36,7 +36,7 @@ export const enrolmentMutants: readonly TestedMutant[] = [
   {
     name: 'enrolment-takes-loopback-address',
     breaks: 'A host whose own name resolves to loopback announces 127.0.0.1, so no other host can join.',
-    file: 'src/node/hosts/host-location.ts',
+    file: 'src/core/node/hosts/host-location.ts',
     find: '[...ownNames, ...found]',
     replace: 'found',
     reverts: '48c8df44',

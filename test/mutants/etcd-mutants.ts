@@ -39,7 +39,7 @@ export const etcdMutants: readonly TestedMutant[] = [
       '{ timer: setTimeout(resolve, dialMsMax + waiting.length * headStartMs), cancel() { clearTimeout(this.timer) } }',
     reverts: 'cbf44583',
     test: {
-      file: 'test/members/etcd-troubles.test.ts',
+      file: 'test/core/members/etcd-troubles.test.ts',
       title: 'reach it again after a restart, although their main thread is busy',
     },
   },

@@ -1,10 +1,10 @@
 /** Planted bugs in which a guess or a partial view decides about a run; `mutant.ts` explains the fields. */
 import type { TestedMutant } from './mutant.ts'
 
-const runs = 'src/services/durable/runs'
+const runs = 'src/work/runs'
 const endedJobs = { file: 'test/workflows/ended-jobs.test.ts' }
-const stagedStarts = { file: 'test/durable/staged-starts.test.ts', title: 'committed and still staged' }
-const stagedOrder = { file: 'test/durable/staged-order.test.ts' }
+const stagedStarts = { file: 'test/work/staged-starts.test.ts', title: 'committed and still staged' }
+const stagedOrder = { file: 'test/work/staged-order.test.ts' }
 const lateHandlers = { file: `${runs}/end/late-handlers.test.ts` }
 
 export const guessMutants: readonly TestedMutant[] = [
@@ -35,7 +35,7 @@ export const guessMutants: readonly TestedMutant[] = [
   {
     name: 'staged-job-overtakes',
     breaks: 'A staged job is committed before an earlier one of its group.',
-    file: 'src/store/staged-appliers.ts',
+    file: 'src/core/store/staged-appliers.ts',
     find: 'partitions: [partition, ...shared]',
     replace: 'partitions: [partition]',
     test: stagedOrder,
@@ -51,7 +51,7 @@ export const guessMutants: readonly TestedMutant[] = [
   {
     name: 'staged-row-applied-twice',
     breaks: 'Two processes both apply a staged row.',
-    file: 'src/store/staged-page.ts',
+    file: 'src/core/store/staged-page.ts',
     find: "...keys.map((key): Condition => ({ kind: 'absent', key }))",
     replace: '',
     test: stagedOrder,
@@ -59,7 +59,7 @@ export const guessMutants: readonly TestedMutant[] = [
   {
     name: 'held-row-is-overtaken',
     breaks: 'A staged row passes an earlier one that was held up in an earlier pass.',
-    file: 'src/store/absorber.ts',
+    file: 'src/core/store/absorber.ts',
     find: '(row) => !this.#held.addFollower(heldWriteOf(row))',
     replace: '() => true',
     test: stagedOrder,
@@ -83,7 +83,7 @@ export const guessMutants: readonly TestedMutant[] = [
   {
     name: 'handler-gets-plain-cause',
     breaks: "The cause of a handler's error has lost its class.",
-    file: 'src/services/durable/replay/function-call.ts',
+    file: 'src/work/replay/function-call.ts',
     find: 'errors?.reviveCauseOf(args[0])',
     replace: '',
     test: lateHandlers,

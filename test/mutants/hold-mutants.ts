@@ -1,9 +1,9 @@
 /** Planted bugs of `claimAhead`, which `npm test` must find; `mutant.ts` explains the fields. */
 import type { TestedMutant } from './mutant.ts'
 
-const runs = 'src/services/durable/runs'
-const timed = { file: 'src/services/durable/queues/claim-ahead.test.ts' }
-const model = { file: 'test/durable/queue-model.test.ts', title: 'in the simulator' }
+const runs = 'src/work/runs'
+const timed = { file: 'src/work/queues/claim-ahead.test.ts' }
+const model = { file: 'test/work/queue-model.test.ts', title: 'in the simulator' }
 
 export const holdMutants: readonly TestedMutant[] = [
   {
@@ -33,7 +33,7 @@ export const holdMutants: readonly TestedMutant[] = [
   {
     name: 'hold-ignores-limits',
     breaks: 'A claim ahead takes the jobs of a queue with a rate, which then begin together.',
-    file: 'src/platform/claims/choice.ts',
+    file: 'src/run-store/claims/choice.ts',
     find: 'offer.isAhead === true && isLimited(queue)',
     replace: 'false',
     test: timed,
@@ -41,7 +41,7 @@ export const holdMutants: readonly TestedMutant[] = [
   {
     name: 'hold-survives-a-new-limit',
     breaks: 'Held jobs begin beyond a limit that was set after their claim.',
-    file: 'src/services/durable/queues/declared-limits.ts',
+    file: 'src/work/queues/declared-limits.ts',
     find: 'await recallQueue(this.#member, queue)',
     replace: 'return true',
     test: model,

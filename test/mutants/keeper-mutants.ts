@@ -1,7 +1,7 @@
 /** Planted bugs in the upgrades of kept services; `mutant.ts` explains the fields. */
 import type { Mutant } from './mutant.ts'
 
-const file = 'src/services/compute/keeper/upgrades.ts'
+const file = 'src/compute/keeper/upgrades.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {

@@ -1,17 +1,17 @@
 /** Planted bugs in declared keys, the comparison of arguments, and shared children; `mutant.ts` explains the fields. */
 import type { TestedMutant } from './mutant.ts'
 
-const runs = 'src/services/durable/runs'
+const runs = 'src/work/runs'
 const test = { file: `${runs}/create/shared-children.test.ts` }
 
 export const keyMutants: readonly TestedMutant[] = [
   {
     name: 'key-percent-not-encoded',
     breaks: 'A value that looks like an encoded separator gives the key of another value.',
-    file: 'src/platform/argument-paths.ts',
+    file: 'src/work/model/argument-paths.ts',
     find: ".replaceAll('%', '%25')",
     replace: '',
-    test: { file: 'src/platform/argument-paths.test.ts', title: 'different values' },
+    test: { file: 'src/work/model/argument-paths.test.ts', title: 'different values' },
   },
   {
     name: 'key-order-of-fields-counts',
@@ -48,7 +48,7 @@ export const keyMutants: readonly TestedMutant[] = [
   {
     name: 'shared-child-reports-to-one-step',
     breaks: 'Of two steps that await one shared child, one never ends.',
-    file: 'src/services/durable/replay/live-steps.ts',
+    file: 'src/work/replay/live-steps.ts',
     find: 'step.sharesChild === true ?',
     replace: 'false ?',
     test: { ...test, title: 'nothing that happens' },

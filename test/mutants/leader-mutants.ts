@@ -1,7 +1,7 @@
 /** Planted bugs in leadership, and in the ownership and the resources that it rests on. */
 import type { Mutant } from './mutant.ts'
 
-const leaders = 'src/services/coordination/leaders/client.ts'
+const leaders = 'src/coordination/leaders/client.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
@@ -14,7 +14,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'leaders-new-name-new-queue',
     breaks: 'A name that is removed and created again has a second leader.',
-    file: 'src/services/naming/resources/creation.ts',
+    file: 'src/core/naming/resources/creation.ts',
     find: 'toUtf8(text)',
     replace: 'toUtf8(text + crypto.randomBytes(4).toHex())',
   },

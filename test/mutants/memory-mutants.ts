@@ -1,7 +1,7 @@
 /** Planted bugs in shared memory. */
 import type { Mutant } from './mutant.ts'
 
-const owners = 'src/services/memory/segment-owners.ts'
+const owners = 'src/files/memory/segment-owners.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
@@ -35,7 +35,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'memory-evicts-changed-pages',
     breaks: 'An owner over its budget drops changed pages without storing them.',
-    file: 'src/services/memory/segment-bytes.ts',
+    file: 'src/files/memory/segment-bytes.ts',
     find: 'this.#budgetBytes) {\n      this.#version = await this.#store(this.#version)',
     replace: 'this.#budgetBytes) {\n      this.#version = this.#versionOf(this.#version.blocks)',
   },

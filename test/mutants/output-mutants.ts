@@ -5,7 +5,7 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'log-notice-counts-once',
     breaks: 'A removed notice of many lines counts as one line.',
-    file: 'src/services/durable/runs/state/line-counts.ts',
+    file: 'src/work/runs/state/line-counts.ts',
     find: 'surplus += weightOf(line) - 1',
     replace: 'surplus += Math.min(1, weightOf(line)) - 1',
     test: { file: 'test/compute/line-counts.test.ts' },
@@ -13,7 +13,7 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'log-repeats-a-report',
     breaks: 'A report that is sent again is stored twice.',
-    file: 'src/services/durable/runs/state/line-counts.ts',
+    file: 'src/work/runs/state/line-counts.ts',
     find: 'if (place.end <= known) continue',
     replace: '',
     test: { file: 'test/compute/line-counts.test.ts' },
@@ -21,7 +21,7 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'log-forgets-a-lost-backlog',
     breaks: 'The lines that a dead daemon still held are not counted.',
-    file: 'src/services/detached/attempt-log.ts',
+    file: 'src/compute/detached/attempt-log.ts',
     find: ': this.#numbers.printed',
     replace: ': this.#numbers.end',
     test: { file: 'test/compute/line-counts.test.ts' },
@@ -29,10 +29,10 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'output-overwrites-another-start',
     breaks: "An attempt that was given up replaces its successor's file.",
-    file: 'src/node/detached/output-file.ts',
+    file: 'src/compute/node/detached/output-file.ts',
     find: "next.capability, { expected: this.#stored ?? 'absent', ",
     replace: 'next.capability, { ',
-    test: { file: 'src/node/detached/output-file.test.ts' },
+    test: { file: 'src/compute/node/detached/output-file.test.ts' },
   },
   {
     name: 'memory-counts-shared-pages-again',
@@ -45,9 +45,9 @@ export const outputMutants: readonly TestedMutant[] = [
   {
     name: 'gpu-unit-is-the-card',
     breaks: 'A program gets a card that its host must not use.',
-    file: 'src/node/detached/pool/gpus.ts',
+    file: 'src/compute/node/detached/pool/gpus.ts',
     find: 'gpus[Number(unit)]',
     replace: 'gpus[Number(unit)] && unit',
-    test: { file: 'src/node/detached/pool/gpus.test.ts' },
+    test: { file: 'src/compute/node/detached/pool/gpus.test.ts' },
   },
 ]

@@ -1,17 +1,17 @@
 /** Planted bugs of the processor pool; `mutant.ts` explains the fields. */
 import type { Mutant, TestedMutant } from './mutant.ts'
 
-const room = { file: 'src/services/pool/allocate-hosts.test.ts' }
-const ledger = { file: 'src/services/pool/admission.test.ts' }
-const turns = { file: 'src/services/pool/turns.test.ts' }
-const trials = { file: 'src/services/detached/trials.test.ts' }
-const retries = { file: 'src/services/detached/failing-hosts.test.ts' }
+const room = { file: 'src/compute/pool/allocate-hosts.test.ts' }
+const ledger = { file: 'src/compute/pool/admission.test.ts' }
+const turns = { file: 'src/compute/pool/turns.test.ts' }
+const trials = { file: 'src/compute/detached/trials.test.ts' }
+const retries = { file: 'src/compute/detached/failing-hosts.test.ts' }
 
 export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-grant-races',
     breaks: 'Two members grant the same room.',
-    file: 'src/services/pool/admission.ts',
+    file: 'src/compute/pool/admission.ts',
     find: 'conditions: [unchanged], then, runs',
     replace: 'then, runs',
     scenarios: ['pool'],
@@ -19,7 +19,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-gpu-given-twice',
     breaks: 'Two ranks get the same GPU.',
-    file: 'src/services/pool/allocate-hosts.ts',
+    file: 'src/compute/pool/allocate-hosts.ts',
     find: '.filter((number) => !taken.has(number))',
     replace: '',
     scenarios: ['pool'],
@@ -27,7 +27,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-gang-in-part',
     breaks: 'A gang starts when its first rank has room.',
-    file: 'src/services/pool/allocate-hosts.ts',
+    file: 'src/compute/pool/allocate-hosts.ts',
     find: 'hosts.every((_, rank)',
     replace: 'hosts.some((_, rank)',
     scenarios: ['pool'],
@@ -35,7 +35,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-slice-splits-gang',
     breaks: 'The first rank of a gang is stopped, and the others run on.',
-    file: 'src/services/pool/time-slices.ts',
+    file: 'src/compute/pool/time-slices.ts',
     find: 'shares.map(({ attempt })',
     replace: 'shares.slice(0, 1).map(({ attempt })',
     scenarios: ['pool'],
@@ -43,7 +43,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-ticket-stays',
     breaks: 'A cancelled request keeps its ticket.',
-    file: 'src/services/pool/reservations.ts',
+    file: 'src/compute/pool/reservations.ts',
     find: 'if (others.length === tickets.length) return',
     replace: 'if (others.length <= tickets.length) return',
     scenarios: ['pool'],
@@ -51,7 +51,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-abandoned-room-stays',
     breaks: 'The reservation of a run that was cancelled by force is never released.',
-    file: 'src/services/pool/reservations.ts',
+    file: 'src/compute/pool/reservations.ts',
     find: 'if (ends.every(Boolean)) await release(engine, id)',
     replace: '',
     scenarios: ['pool'],
@@ -59,7 +59,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-no-room-kept',
     breaks: 'Small programs take each core that a waiting gang needs.',
-    file: 'src/services/pool/turns.ts',
+    file: 'src/compute/pool/turns.ts',
     find: 'if (copies === 0) ahead.push(turn)',
     replace: '',
     scenarios: ['pool'],
@@ -67,7 +67,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-first-row-only',
     breaks: 'The gangs of later rows get no time slice.',
-    file: 'src/services/pool/time-slices.ts',
+    file: 'src/compute/pool/time-slices.ts',
     find: 'slice % rows.length',
     replace: '0',
     scenarios: ['pool'],
@@ -75,7 +75,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-mount-still-writes',
     breaks: "A program starts again while its lost daemon's mount can still write.",
-    file: 'src/services/detached/follow-attempt.ts',
+    file: 'src/compute/detached/follow-attempt.ts',
     find: ' || productTagsOf(entry)[supervisorTag] === daemon',
     replace: '',
     scenarios: ['pool'],
@@ -83,7 +83,7 @@ export const poolScenarioMutants: readonly Mutant[] = [
   {
     name: 'pool-scenario-moved-before-its-end',
     breaks: 'A program that is moved starts again while it still writes its checkpoint.',
-    file: 'src/services/detached/follow-attempt.ts',
+    file: 'src/compute/detached/follow-attempt.ts',
     find: '    outcomes[rank] = outcome\n',
     replace: "    outcomes[rank] = outcome ?? (shouldStop ? { kind: 'interrupted', reason: '' } : undefined)\n",
     scenarios: ['pool'],
@@ -94,7 +94,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-slices-share-memory',
     breaks: 'Gangs in different time slices are given the same memory.',
-    file: 'src/services/pool/allocate-hosts.ts',
+    file: 'src/compute/pool/allocate-hosts.ts',
     find: "(name === 'cores' ? byRow : [reservations])",
     replace: 'byRow',
     test: room,
@@ -102,7 +102,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-room-kept-for-one-rank',
     breaks: 'Small programs starve a waiting gang.',
-    file: 'src/services/pool/allocate-hosts.ts',
+    file: 'src/compute/pool/allocate-hosts.ts',
     find: 'Math.min(ranks, perHost,',
     replace: 'Math.min(1, ranks, perHost,',
     test: room,
@@ -110,7 +110,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-gang-runs-out-of-turn',
     breaks: 'A gang runs out of turn if only one of its hosts is idle.',
-    file: 'src/services/pool/time-slices.ts',
+    file: 'src/compute/pool/time-slices.ts',
     find: 'gang.shares.every(',
     replace: 'gang.shares.some(',
     test: room,
@@ -118,7 +118,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-grant-unconditional',
     breaks: 'Two requests at the same moment are given the same room.',
-    file: 'src/services/pool/admission.ts',
+    file: 'src/compute/pool/admission.ts',
     find: 'conditions: [unchanged], then, runs',
     replace: 'then, runs',
     test: ledger,
@@ -126,7 +126,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-grant-unfenced',
     breaks: 'A former owner of a run reserves room that no undo releases.',
-    file: 'src/services/pool/admission.ts',
+    file: 'src/compute/pool/admission.ts',
     find: '[unchanged], then, runs }',
     replace: '[unchanged], then }',
     test: ledger,
@@ -134,7 +134,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-grant-forgotten',
     breaks: 'A repeated step waits for the room that it already holds.',
-    file: 'src/services/pool/admission.ts',
+    file: 'src/compute/pool/admission.ts',
     find: 'known !== undefined || isBehind',
     replace: 'isBehind',
     test: ledger,
@@ -142,7 +142,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-namesake-keeps-room',
     breaks: 'An abandoned reservation stays while a later run has its key.',
-    file: 'src/services/pool/reservations.ts',
+    file: 'src/compute/pool/reservations.ts',
     find: 'starts.get(run.key) !== run.startedAtMs',
     replace: '!starts.has(run.key)',
     test: ledger,
@@ -150,7 +150,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-waiting-run-loses-room',
     breaks: 'The reservation of a run that waits is taken for abandoned.',
-    file: 'src/services/pool/reservations.ts',
+    file: 'src/compute/pool/reservations.ts',
     find: "['ready', 'running', 'waiting']",
     replace: "['ready', 'running']",
     test: ledger,
@@ -158,7 +158,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-queue-displaced-ticket-stays',
     breaks: 'Two requests of one group wait for each other, and the pool stands still.',
-    file: 'src/services/pool/reservations.ts',
+    file: 'src/compute/pool/reservations.ts',
     find: ' || isDisplaced(ticket)',
     replace: '',
     test: ledger,
@@ -166,7 +166,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-queue-place-lost-in-outage',
     breaks: "After an outage, a person's later program starts before an earlier one.",
-    file: 'src/services/pool/admission.ts',
+    file: 'src/compute/pool/admission.ts',
     find: '!engineOutage.includes(error.code)',
     replace: 'true',
     test: ledger,
@@ -174,7 +174,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-turns-only',
     breaks: 'A person with short items gets little of the pool.',
-    file: 'src/services/pool/turns.ts',
+    file: 'src/compute/pool/turns.ts',
     find: '-1 : heldFractionOf(turn, holdings, totals)',
     replace: '-1 : 0',
     test: turns,
@@ -182,7 +182,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-gang-counts-as-one-rank',
     breaks: 'A person who holds a large gang goes before people who hold less.',
-    file: 'src/services/pool/turns.ts',
+    file: 'src/compute/pool/turns.ts',
     find: ' * each.shares.length',
     replace: '',
     test: turns,
@@ -190,7 +190,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-no-catching-up',
     breaks: 'Room that comes free together goes to the quickest request.',
-    file: 'src/services/pool/turns.ts',
+    file: 'src/compute/pool/turns.ts',
     find: 'copies < catchUpCopiesMax',
     replace: 'copies < 1',
     test: turns,
@@ -198,7 +198,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-passed-without-end',
     breaks: 'A large request starves while its person runs anything else.',
-    file: 'src/services/pool/turns.ts',
+    file: 'src/compute/pool/turns.ts',
     find: 'passes >= passesMax',
     replace: 'false',
     test: turns,
@@ -206,7 +206,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-retry-forgets-order',
     breaks: 'A retry returns to the host of its latest failure.',
-    file: 'src/services/pool/host-survey.ts',
+    file: 'src/compute/pool/host-survey.ts',
     find: 'failedOn.slice(allowed)',
     replace: 'failedOn.slice(0, failedOn.length - allowed)',
     test: retries,
@@ -214,7 +214,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-host-blamed-for-items',
     breaks: 'A host is named for items that fail everywhere.',
-    file: 'src/services/detached/failing-hosts.ts',
+    file: 'src/compute/detached/failing-hosts.ts',
     find: 'failedOn.length > 1',
     replace: 'false',
     test: retries,
@@ -222,7 +222,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-neighbours-blamed',
     breaks: 'The programs that restart beside one that ends its daemons are stopped with it.',
-    file: 'src/services/detached/trials.ts',
+    file: 'src/compute/detached/trials.ts',
     find: 'const deathsBeforeAlone = 2',
     replace: 'const deathsBeforeAlone = Infinity',
     test: trials,
@@ -230,7 +230,7 @@ export const poolMutants: readonly TestedMutant[] = [
   {
     name: 'pool-outage-counts-as-death',
     breaks: 'Outages of the engine stop a healthy program.',
-    file: 'src/services/detached/trials.ts',
+    file: 'src/compute/detached/trials.ts',
     find: 'engine.isRemote === true && !hasSurvivor',
     replace: 'false',
     test: trials,

@@ -1,7 +1,7 @@
 /** Planted bugs in how a system joins again after it has lost its lease. */
 import type { Mutant } from './mutant.ts'
 
-const memberships = 'src/services/memberships.ts'
+const memberships = 'src/system/memberships.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
@@ -28,7 +28,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'rejoining-reader-starts-over',
     breaks: 'A reader of a topic forgets its position.',
-    file: 'src/services/coordination/topics/topic-reader.ts',
+    file: 'src/coordination/topics/topic-reader.ts',
     find: 'parts.onPosition?.(number)',
     replace: '',
   },

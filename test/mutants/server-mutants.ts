@@ -15,7 +15,7 @@ export const serverMutants: readonly Mutant[] = [
   {
     name: 'run-map-in-order-of-arrival',
     breaks: 'The results of a map are in the order of their arrival, not in the order of its items.',
-    file: 'src/services/compute/jobs/remote-map.ts',
+    file: 'src/compute/jobs/remote-map.ts',
     find: 'return Array.from({ length: this.#started }, (_, index) => this.#results.get(index) as Result)',
     replace: 'return [...this.#results.values()]',
     scenarios: ['run'],
@@ -23,7 +23,7 @@ export const serverMutants: readonly Mutant[] = [
   {
     name: 'run-begun-job-taken-for-waiting',
     breaks: 'A job that a lost thread had begun is given to another thread.',
-    file: 'src/services/compute/jobs/job-pool.ts',
+    file: 'src/compute/jobs/job-pool.ts',
     find: 'const hadBegun = !thread.worker.withdraw(job.id)',
     replace: 'const hadBegun = thread.worker.withdraw(job.id) && false',
     scenarios: ['run'],
@@ -31,7 +31,7 @@ export const serverMutants: readonly Mutant[] = [
   {
     name: 'run-given-up-job-denied',
     breaks: 'A job that was cancelled while it ran is reported as not having run.',
-    file: 'src/services/compute/jobs/job-messages.ts',
+    file: 'src/compute/jobs/job-messages.ts',
     find: "const executed = this.#abandon(index, job) ? 'no' : 'unknown'",
     replace: "const executed = this.#abandon(index, job) ? 'no' : 'no'",
     scenarios: ['run'],
@@ -39,7 +39,7 @@ export const serverMutants: readonly Mutant[] = [
   {
     name: 'run-programs-outlive-their-owner',
     breaks: 'A program continues after its owner has died although it was not detached.',
-    file: 'src/services/compute/programs/program-table.ts',
+    file: 'src/compute/programs/program-table.ts',
     find: 'return spec.owner === gone && !spec.detached',
     replace: 'return spec.owner === gone && spec.detached',
     scenarios: ['run'],
@@ -47,7 +47,7 @@ export const serverMutants: readonly Mutant[] = [
   {
     name: 'run-silent-member-answers-too',
     breaks: 'The late answer of a silent member counts for a job that has been sent elsewhere.',
-    file: 'src/services/compute/jobs/job-channel.ts',
+    file: 'src/compute/jobs/job-channel.ts',
     find: 'if (job?.onSilence() === true) jobs[id] = undefined',
     replace: 'if (job?.onSilence() === true) jobs[id] = job',
     scenarios: ['run'],

@@ -1,14 +1,14 @@
 /** Planted bugs in topics. */
 import type { Mutant } from './mutant.ts'
 
-const cursor = 'src/services/coordination/topics/cursor.ts'
-const appender = 'src/services/coordination/topics/appender.ts'
+const cursor = 'src/coordination/topics/cursor.ts'
+const appender = 'src/coordination/topics/appender.ts'
 
 const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'topics-write-unconditional',
     breaks: 'Two publishers give their messages the same numbers.',
-    file: 'src/services/coordination/topics/shared-row.ts',
+    file: 'src/coordination/topics/shared-row.ts',
     find: "{ kind: 'revision', key, equals: row.revision }",
     replace: "{ kind: 'present', key }",
   },
@@ -36,7 +36,7 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'topics-acknowledged-on-delivery',
     breaks: 'A message is acknowledged before the loop has handled it.',
-    file: 'src/services/coordination/topics/consumer.ts',
+    file: 'src/coordination/topics/consumer.ts',
     find: 'this.#running = number',
     replace: 'this.#acknowledged.push(number)',
   },
@@ -57,14 +57,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'topics-dead-consumer-keeps-batch',
     breaks: 'The messages of a dead consumer are never delivered again.',
-    file: 'src/services/coordination/topics/feed.ts',
+    file: 'src/coordination/topics/feed.ts',
     find: 'else takeBack(cursor, hold, nowMs)',
     replace: '',
   },
   {
     name: 'topics-expiry-untold',
     breaks: 'Retention removes unacknowledged messages, and their consumer is not told.',
-    file: 'src/services/coordination/topics/feed.ts',
+    file: 'src/coordination/topics/feed.ts',
     find: 'cursor.expiredReported = this.#expiredReportedOf(cursor)',
     replace: 'cursor.expiredReported = cursor.expired',
   },
@@ -85,14 +85,14 @@ const bugs: readonly Omit<Mutant, 'scenarios'>[] = [
   {
     name: 'topics-failed-page-lost',
     breaks: 'Failed messages that leave the cursor are not stored.',
-    file: 'src/services/coordination/topics/feed.ts',
+    file: 'src/coordination/topics/feed.ts',
     find: 'also: pages.operations',
     replace: 'also: []',
   },
   {
     name: 'topics-standstill-unexplained',
     breaks: 'A subscription without a consumer does not say why it stands still.',
-    file: 'src/services/coordination/topics/description.ts',
+    file: 'src/coordination/topics/description.ts',
     find: 'cursor.holds.length === 0 &&',
     replace: 'false &&',
   },

@@ -66,7 +66,7 @@ describe('the published declarations', slow, () => {
       [...texts].filter(([, text]) => /@internal|\binternals\b/.test(text)).map(([path]) => path),
       [],
     )
-    assert.doesNotMatch(texts.get('src/services/system.ts') ?? assert.fail(), /\bMember\b/)
+    assert.doesNotMatch(texts.get('src/system/system.ts') ?? assert.fail(), /\bMember\b/)
     assert.ok(!texts.has('src/cli/command-line.ts'))
   })
 })

@@ -36,7 +36,7 @@ it('the oldest compiler accepts the programs of the manual and the declarations,
     ...{ target: 'es2024', lib: ['esnext'], module: 'nodenext', types: ['node'], moduleDetection: 'force' },
     ...{ strict: true, noEmit: true, allowImportingTsExtensions: true, skipLibCheck: false },
   }
-  copyFileSync(join(root, 'test/durable/checked.types.test.ts'), join(app.folder, 'checked.types.test.ts'))
+  copyFileSync(join(root, 'test/work/checked.types.test.ts'), join(app.folder, 'checked.types.test.ts'))
   const files = [
     'declarations.types.test.ts',
     'checked.types.test.ts',

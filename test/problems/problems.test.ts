@@ -10,8 +10,8 @@ import { Surveyor } from '../../src/admin/problems/problem-survey.ts'
 import { CardumenError, defineService, defineTopic, defineWork, join, step, type System } from '../../src/cardumen.ts'
 import { readSystemFacts, systemFamilies } from '../../src/console/metrics/system-families.ts'
 import { wholeNumber } from '../../src/kernel/schemas.ts'
-import { stemOf } from '../../src/node/local/member-name.ts'
-import { countRuns } from '../../src/services/durable/runs/read/inspect.ts'
+import { stemOf } from '../../src/core/node/local/member-name.ts'
+import { countRuns } from '../../src/work/runs/read/inspect.ts'
 import { Sandbox } from '../cli/fixtures/sandbox.ts'
 import { slow } from '../support/effort.ts'
 import { eventually } from '../support/eventually.ts'
@@ -200,7 +200,7 @@ describe('the list of problems', () => {
 
   it('does not call a daemon silent whose process ends after it has left', slow, async (test) => {
     const { system } = await open(test)
-    const records = new URL('../../src/node/local/daemon-records.ts', import.meta.url)
+    const records = new URL('../../src/core/node/local/daemon-records.ts', import.meta.url)
     const program = `Date.now = () => 0
       ;(await import('${records.href}')).writeDaemonRecord(process.argv[1], 'm9')
       process.stdin.resume()

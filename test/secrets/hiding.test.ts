@@ -9,7 +9,7 @@ import { defineWork, NonRetryableError, step } from 'cardumen'
 import { checkCrashes, checkJournals, saveJournal, testRun } from 'cardumen/testing'
 import { z } from 'zod'
 import { decode, encode } from '../../src/base/codec/codec.ts'
-import { StepErrors } from '../../src/services/durable/replay/step-errors.ts'
+import { StepErrors } from '../../src/work/replay/values/step-errors.ts'
 import { temporaryFolder } from '../support/temporary-folder.ts'
 
 const whole = (error: unknown): string => inspect(error, { depth: 12, showHidden: true })

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { after, before, describe, it } from 'node:test'
-import { keys as bucketKeys, needsSeaweed, Seaweed, withVariables } from '../contents/fixtures/seaweed.ts'
+import { keys as bucketKeys, needsSeaweed, Seaweed, withVariables } from '../core/contents/fixtures/seaweed.ts'
 import { needsSnapshots, startEtcd } from '../engines/fixtures/etcd.ts'
 import { furtherVariant, type SkipOptions, slow } from '../support/effort.ts'
 import { needsPostgres, TestPostgres } from '../support/postgres.ts'

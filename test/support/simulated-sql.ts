@@ -1,9 +1,9 @@
 /** What `cardumen.start` and `cardumen.send` do in PostgreSQL, for the simulator's table of staged rows. */
 import { toUtf8 } from '../../src/base/text.ts'
 import { sqlPartitionPrefix } from '../../src/platform/staging.ts'
-import type { System } from '../../src/services/system.ts'
+import type { System } from '../../src/system/system.ts'
 import type { StagedTable, VirtualStaging, VirtualTransaction } from '../../src/simulator/engine/virtual-staging.ts'
-import { encodeRow } from '../../src/store/row-formats.ts'
+import { encodeRow } from '../../src/core/store/row-formats.ts'
 
 export function stagedTableOf(system: System): StagedTable {
   return (system.internals.member.engine.staging as VirtualStaging).table

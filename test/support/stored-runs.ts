@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { chunksOf } from '../../src/base/chunks.ts'
 import type { Engine } from '../../src/platform/engine.ts'
 import { parseRowName, type RunWrite } from '../../src/platform/run-store.ts'
-import { putOf } from '../../src/services/durable/runs/state/run-facts.ts'
-import type { RunRow } from '../../src/services/durable/runs/state/rows.ts'
+import { putOf } from '../../src/work/runs/state/run-facts.ts'
+import type { RunRow } from '../../src/work/runs/state/rows.ts'
 
 const runsPerTransaction = 16
 

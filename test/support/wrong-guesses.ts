@@ -1,6 +1,6 @@
 /**
  * Forces the caches and predictions of durable work to be wrong, in every member of this process, until the test ends.
- * `src/services/durable/runs/README.md` lists them.
+ * `src/work/runs/README.md` lists them.
  */
 import type { TestContext } from 'node:test'
 import type { Signal } from '../../src/base/signal.ts'
@@ -8,19 +8,19 @@ import { sleep } from '../../src/kernel/sleep.ts'
 import type { Clock } from '../../src/platform/clock.ts'
 import type { Condition, WatchBatch, WatchOptions } from '../../src/platform/engine.ts'
 import type { CheckedTransaction } from '../../src/platform/checked-transaction.ts'
-import type { RunDeclaration } from '../../src/platform/run-defaults.ts'
+import type { RunDeclaration } from '../../src/work/model/run-defaults.ts'
 import type { RunFacts, RunWrite } from '../../src/platform/run-store.ts'
-import { Writes } from '../../src/platform/keyed-runs/keyed-writes.ts'
-import { Suspects } from '../../src/services/compute/jobs/suspects.ts'
-import { PlainAwaits } from '../../src/services/durable/replay/plain-awaits.ts'
-import { WarmRuns } from '../../src/services/durable/replay/warm-runs.ts'
-import { PeerLoads } from '../../src/services/durable/runs/claim/peer-loads.ts'
-import { type KnownDeclaration, KnownDeclarations } from '../../src/services/durable/runs/code/declarations.ts'
-import { Reserve } from '../../src/services/durable/runs/code/held-job-reserve.ts'
-import { WorkerMemory } from '../../src/services/durable/runs/execute/worker-memory.ts'
-import { sealPart } from '../../src/services/durable/runs/state/run-parts.ts'
-import { sealOf } from '../../src/services/durable/runs/state/seals.ts'
-import { Resources } from '../../src/services/naming/resources/client.ts'
+import { Writes } from '../../src/run-store/keyed-runs/keyed-writes.ts'
+import { Suspects } from '../../src/compute/jobs/suspects.ts'
+import { PlainAwaits } from '../../src/work/replay/waiting/plain-awaits.ts'
+import { WarmRuns } from '../../src/work/replay/waiting/warm-runs.ts'
+import { PeerLoads } from '../../src/work/runs/claim/peer-loads.ts'
+import { type KnownDeclaration, KnownDeclarations } from '../../src/work/runs/code/declarations.ts'
+import { Reserve } from '../../src/work/runs/code/held-job-reserve.ts'
+import { WorkerMemory } from '../../src/work/runs/execute/worker-memory.ts'
+import { sealPart } from '../../src/work/runs/state/run-parts.ts'
+import { sealOf } from '../../src/work/runs/state/seals.ts'
+import { Resources } from '../../src/core/naming/resources/client.ts'
 import { VirtualEngine } from '../../src/simulator/engine/virtual-engine.ts'
 
 type Force = (mock: TestContext['mock']) => unknown

@@ -1,7 +1,7 @@
 /** The work of the week: the generated workflows, some ordinary functions, and two bad neighbours. */
 import { defineWork, step, type System } from '../../src/cardumen.ts'
 import { sleep } from '../../src/kernel/sleep.ts'
-import type { Planned } from '../../src/services/durable/schedules/interface.ts'
+import type { Planned } from '../../src/work/schedules/interface.ts'
 import { Ledger } from '../workflows/ledger.ts'
 import { compile, type Outside } from '../workflows/source.ts'
 import type { Trial } from '../workflows/trials.ts'

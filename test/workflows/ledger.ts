@@ -4,8 +4,8 @@
  * A label names one effect of a run, whatever its step is called. Its first word is the name of its statement.
  */
 import type { Signal } from '../../src/base/signal.ts'
-import { step } from '../../src/node/jobs/imported-step.ts'
-import type { StepContext } from '../../src/services/durable/replay/step.ts'
+import { step } from '../../src/work/node/imported-step.ts'
+import type { StepContext } from '../../src/work/replay/step.ts'
 import type { Violation } from '../../src/simulator/scenario.ts'
 import { type Body, items } from './trials.ts'
 

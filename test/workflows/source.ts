@@ -5,8 +5,8 @@
 import { compileFunction } from 'node:vm'
 import { inspect } from 'node:util'
 import { text } from '../../src/kernel/schemas.ts'
-import { step } from '../../src/node/jobs/imported-step.ts'
-import type { StepContext } from '../../src/services/durable/replay/step.ts'
+import { step } from '../../src/work/node/imported-step.ts'
+import type { StepContext } from '../../src/work/replay/step.ts'
 import type { Act } from './ledger.ts'
 import { addedItem, flat, items, type Statement } from './trials.ts'
 

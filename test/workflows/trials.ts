@@ -3,7 +3,7 @@
  *
  * Durations keep clear of each other and of the 5 s of grace, so that no outcome depends on a close call.
  */
-import { step } from '../../src/node/jobs/imported-step.ts'
+import { step } from '../../src/work/node/imported-step.ts'
 import { fc } from '../support/seeded-properties.ts'
 
 /** What the body of a step does. It takes effect at its end, unless it fails. */

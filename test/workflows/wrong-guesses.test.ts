@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import process from 'node:process'
 import { describe, it } from 'node:test'
-import { playQueueModel, simulated } from '../durable/fixtures/queue-model.ts'
+import { playQueueModel, simulated } from '../work/fixtures/queue-model.ts'
 import { isThorough, slow } from '../support/effort.ts'
 import { fc } from '../support/seeded-properties.ts'
 import { wrongGuesses } from '../support/wrong-guesses.ts'

@@ -1,7 +1,7 @@
 /** The problems of the system as a whole: a database that may be a copy, and the pause of all work. */
-import { copyText, reviewDatabase } from '../../services/members/confirmed-database.ts'
-import { readWorkPause } from '../../services/members/work-pause.ts'
-import type { System } from '../../services/system.ts'
+import { copyText, reviewDatabase } from '../../core/members/confirmed-database.ts'
+import { readWorkPause } from '../../core/members/work-pause.ts'
+import type { System } from '../../system/system.ts'
 import { type Problem, problem, type ProblemKind } from './system-problem.ts'
 
 /** These would blame workers or consumers for what a pause of all work holds up. */

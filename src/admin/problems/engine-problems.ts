@@ -3,7 +3,7 @@ import { statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type CardumenError, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
-import { isEnrolled } from '../../node/local/state-folder.ts'
+import { isEnrolled } from '../../core/node/local/state-folder.ts'
 import type { PostgresAddress } from '../../engines/postgres/connection/postgres-address.ts'
 import type { Result } from '../finding.ts'
 import { size } from '../units.ts'
@@ -48,7 +48,7 @@ function readSqlite(folder: string): Awaited<ReturnType<EngineReader['read']>> {
 async function etcdReader(folder: string): Promise<EngineReader> {
   const [{ EtcdInspector }, { enrolledHost }, health] = await Promise.all([
     import('../../engines/etcd/etcd-inspector.ts'),
-    import('../../node/hosts/host-file.ts'),
+    import('../../core/node/hosts/host-file.ts'),
     import('../host-health.ts'),
   ])
   const inspector = new EtcdInspector(enrolledHost(folder).engine)

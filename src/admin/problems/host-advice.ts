@@ -6,9 +6,9 @@
  */
 import { isDaemon } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { isHostFolder } from '../../node/local/state-folder.ts'
+import { isHostFolder } from '../../core/node/local/state-folder.ts'
 import { userName } from '../../os/user-name.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { Problem } from './system-problem.ts'
 
 interface Account {

@@ -1,9 +1,9 @@
 /** Changes to mounted files that did not become the next version. */
-import { isJournalOf, overdueIn } from '../../node/mount/spool-folder.ts'
+import { isJournalOf, overdueIn } from '../../files/node/mount/spool-folder.ts'
 import { shellWord } from '../../os/command-word.ts'
-import { fileNamesIn, rowNameOf } from '../../services/files/inspect.ts'
-import { spoolRootOf } from '../../services/mount/client.ts'
-import type { System } from '../../services/system.ts'
+import { fileNamesIn, rowNameOf } from '../../files/storage/inspect.ts'
+import { spoolRootOf } from '../../files/mount/client.ts'
+import type { System } from '../../system/system.ts'
 import { type Problem, problem } from './system-problem.ts'
 
 const otherRootAdvice =
@@ -27,8 +27,8 @@ export function spoolProblems(stateFolder: string, system?: System): Problem[] {
 }
 
 export async function conflictProblems(system: System): Promise<Problem[]> {
-  const { remainingConflicts } = await import('../../services/files/client.ts')
-  const { isInOtherHome } = await import('../../services/naming/directory/client.ts')
+  const { remainingConflicts } = await import('../../files/storage/client.ts')
+  const { isInOtherHome } = await import('../../core/naming/directory/client.ts')
   const all = await remainingConflicts(system.internals.member, system.files.withoutHashing())
   const named = all.filter(({ path }) => !isInOtherHome(system.directory.capability, fileNamesIn(path).map(rowNameOf)))
   return named.map(({ original, path, atMs, why }) =>

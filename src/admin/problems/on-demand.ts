@@ -1,8 +1,8 @@
 /** The works that are worked off on demand (`system.workOff`), and whose calls have stopped coming. */
 import { workModuleOf } from '../../platform/work-modules.ts'
-import { overdueAfterMs, readAllWorkedOff } from '../../services/durable/runs/client.ts'
-import { readDemand } from '../../services/durable/work/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { overdueAfterMs, readAllWorkedOff } from '../../work/runs/client.ts'
+import { readDemand } from '../../work/functions/inspect.ts'
+import type { System } from '../../system/system.ts'
 import { duration } from '../units.ts'
 import { type Problem, problem } from './system-problem.ts'
 

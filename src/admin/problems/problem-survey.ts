@@ -7,9 +7,9 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
 import { hostClock } from '../../os/host-clock.ts'
-import type { ServiceDescription } from '../../services/compute/keeper/interface.ts'
-import type { Death } from '../../services/members/metrics/inspect.ts'
-import type { System } from '../../services/system.ts'
+import type { ServiceDescription } from '../../compute/keeper/interface.ts'
+import type { Death } from '../../core/members/metrics/inspect.ts'
+import type { System } from '../../system/system.ts'
 import { type MemberReport, reportsOf } from '../member-reports.ts'
 import { databaseProblems, withoutEffectsOfPause } from './database-problems.ts'
 import { type EngineFacts, type EngineReader, openEngineReader } from './engine-problems.ts'
@@ -49,7 +49,7 @@ import {
   type SubscriptionFacts,
   subscriptionProblems,
 } from './work-problems.ts'
-import { isPostgresFolder } from '../../node/local/state-folder.ts'
+import { isPostgresFolder } from '../../core/node/local/state-folder.ts'
 import type { PostgresEngine } from '../../engines/postgres/postgres-engine.ts'
 
 export interface Survey {

@@ -1,15 +1,15 @@
 /** The problem of detached programs that cannot continue: no host can run them, or they wait for each other. */
-import { findStuckWaits, stuckAdvice, stuckText } from '../../node/detached/stuck-waits.ts'
-import { lendingRows } from '../../node/hosts/host-rows.ts'
+import { findStuckWaits, stuckAdvice, stuckText } from '../../compute/node/detached/stuck-waits.ts'
+import { lendingRows } from '../../core/node/hosts/host-rows.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import { personName } from '../../os/user-name.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { workModuleOf } from '../../platform/work-modules.ts'
-import { findDetached } from '../../services/detached/inspect.ts'
-import { personOf, type Status, workName } from '../../services/detached/interface.ts'
-import { reportedProgressOf } from '../../services/durable/runs/read/inspect.ts'
-import { readDrainedHosts } from '../../services/members/drained-hosts.ts'
-import type { System } from '../../services/system.ts'
+import { findDetached } from '../../compute/detached/inspect.ts'
+import { personOf, type Status, workName } from '../../compute/detached/interface.ts'
+import { reportedProgressOf } from '../../work/runs/read/inspect.ts'
+import { readDrainedHosts } from '../../core/members/drained-hosts.ts'
+import type { System } from '../../system/system.ts'
 import { type Problem, problem } from './system-problem.ts'
 
 const runsMax = 32
@@ -82,7 +82,7 @@ export async function aboutProgram(
 
 /** The name by which this person's commands reach a run: its key, unless it is a colleague's program. */
 export async function nameOfRun(system: System, key: string): Promise<string> {
-  const { nameFor } = await import('../../services/detached/client.ts')
+  const { nameFor } = await import('../../compute/detached/client.ts')
   const detached = await findDetached(system, key).catch(() => undefined)
   return detached === undefined ? key : nameFor(detached, personName())
 }

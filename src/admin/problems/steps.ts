@@ -1,8 +1,8 @@
 /** The problems of runs that look healthy by their state: steps that keep failing, and steps that hang. */
 import { lastArgument } from '../../os/command-word.ts'
-import { failingRuns } from '../../services/durable/runs/read/inspect.ts'
-import type { RunningStep } from '../../services/members/run-meter.ts'
-import type { System } from '../../services/system.ts'
+import { failingRuns } from '../../work/runs/read/inspect.ts'
+import type { RunningStep } from '../../core/members/run-meter.ts'
+import type { System } from '../../system/system.ts'
 import type { MemberReport } from '../member-reports.ts'
 import { duration } from '../units.ts'
 import { type Problem, problem } from './system-problem.ts'

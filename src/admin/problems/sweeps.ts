@@ -1,10 +1,10 @@
 /** The problem of a host that fails the items of a sweep. Each sweep reports such hosts in its progress. */
-import { type Status, workName } from '../../services/detached/interface.ts'
+import { type Status, workName } from '../../compute/detached/interface.ts'
 import { lastArgument, shellWord } from '../../os/command-word.ts'
 import { finishedStates } from '../../platform/run-store.ts'
-import { reportedProgressOf } from '../../services/durable/runs/read/inspect.ts'
-import { readDrainedHosts } from '../../services/members/drained-hosts.ts'
-import type { System } from '../../services/system.ts'
+import { reportedProgressOf } from '../../work/runs/read/inspect.ts'
+import { readDrainedHosts } from '../../core/members/drained-hosts.ts'
+import type { System } from '../../system/system.ts'
 import { type Problem, problem } from './system-problem.ts'
 import { nameOfRun } from './program-problems.ts'
 

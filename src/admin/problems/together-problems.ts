@@ -1,7 +1,7 @@
 /** The problem of programs that cannot start together for lack of members. */
-import { isHostFolder } from '../../node/local/state-folder.ts'
-import { waitingPrograms } from '../../services/compute/together/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { isHostFolder } from '../../core/node/local/state-folder.ts'
+import { waitingPrograms } from '../../compute/together/inspect.ts'
+import type { System } from '../../system/system.ts'
 import { allDaemonsOf, onHost, ownEntryOf, upCommandFor } from './host-advice.ts'
 import { type Problem, problem } from './system-problem.ts'
 

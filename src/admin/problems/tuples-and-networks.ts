@@ -1,8 +1,8 @@
 /** The problems of tuple spaces and of offered networks. */
 import { shellWord } from '../../os/command-word.ts'
-import { takenAndFailedTuples } from '../../services/coordination/tuples/inspect.ts'
-import { failingDestinations } from '../../services/network/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { takenAndFailedTuples } from '../../coordination/tuples/inspect.ts'
+import { failingDestinations } from '../../compute/network/inspect.ts'
+import type { System } from '../../system/system.ts'
 import { onHost, placeOfMember } from './host-advice.ts'
 import { type Problem, problem } from './system-problem.ts'
 

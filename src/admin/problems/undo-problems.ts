@@ -1,7 +1,7 @@
 /** The runs that owe an undo, as one problem for each function. */
 import { lastArgument, shellWord } from '../../os/command-word.ts'
-import type { OwedUndo } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import type { OwedUndo } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { type Problem, problem } from './system-problem.ts'
 
 const countedRunsMax = 10_000
@@ -15,9 +15,7 @@ export function skippedStepCommand(key: string, { step, occurrence }: OwedUndo):
 
 export async function undoProblems(system: System): Promise<Problem[]> {
   // Every command loads this file for the hint above.
-  const { pageOfRuns, storedProblemOf, summariesOf, totalOf } = await import(
-    '../../services/durable/runs/read/inspect.ts'
-  )
+  const { pageOfRuns, storedProblemOf, summariesOf, totalOf } = await import('../../work/runs/read/inspect.ts')
   const { engine } = system.internals.member
   const counts = await engine.runs.count({ flag: 'owing' }, ['functionName'], countedRunsMax)
   const isCut = totalOf(counts) === countedRunsMax

@@ -1,5 +1,5 @@
 /** Queueing theory for one queue or service. A server is one slot of the queue, or one copy of the service. */
-import type { Flow } from '../../services/members/metrics/inspect.ts'
+import type { Flow } from '../../core/members/metrics/inspect.ts'
 import type { Plan } from './planned-load.ts'
 
 /** With more servers than this, and any room to spare, work does not wait. */

@@ -1,9 +1,9 @@
 /** The availability of kept services, and the capacity of those and of queues, over a period that ends now. */
 import { compareCodePoints } from '../../base/text.ts'
 import type { Member } from '../../kernel/member.ts'
-import { readUptimes, type ServiceUptime } from '../../services/compute/keeper/inspect.ts'
-import { readQueue, sampledQueues } from '../../services/durable/queues/inspect.ts'
-import { unlessUnreadable } from '../../services/durable/runs/client.ts'
+import { readUptimes, type ServiceUptime } from '../../compute/keeper/inspect.ts'
+import { readQueue, sampledQueues } from '../../work/queues/inspect.ts'
+import { unlessUnreadable } from '../../work/runs/client.ts'
 import {
   addFlows,
   type Flow,
@@ -11,7 +11,7 @@ import {
   readLoads,
   sampleEveryMs,
   type Series,
-} from '../../services/members/metrics/inspect.ts'
+} from '../../core/members/metrics/inspect.ts'
 import { type Capacity, capacityOf, type Measured } from './queueing-capacity.ts'
 import type { Plan } from './planned-load.ts'
 

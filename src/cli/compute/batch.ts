@@ -2,11 +2,11 @@
 import process from 'node:process'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { anyOutage } from '../../base/temporary-errors.ts'
-import { type Status, supervisorName } from '../../services/detached/interface.ts'
-import type { Detached } from '../../services/detached/inspect.ts'
+import { type Status, supervisorName } from '../../compute/detached/interface.ts'
+import type { Detached } from '../../compute/detached/inspect.ts'
 import { settlesWithin, sleep } from '../../kernel/sleep.ts'
 import { lastArgument } from '../../os/command-word.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { amountMax, megabytes } from '../shell/amounts.ts'
 import { argument, defineCommand, option, timeOption, wholeNumber } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -60,7 +60,7 @@ export const retryCommand = defineCommand({
     ['cardumen retry frames --memory 4G --timeout 2h', 'give them more memory and time'],
   ],
   async run(options, name: string) {
-    const { resubmit } = await import('../../services/detached/client.ts')
+    const { resubmit } = await import('../../compute/detached/client.ts')
     await using system = await joinExisting(options)
     const before = await namedProgram(system, name, 'change')
     if (!before.hasEnded)
@@ -97,7 +97,7 @@ async function waitFor(system: System, name: string): Promise<number> {
 }
 
 async function untilEnded(system: System, name: string): Promise<Detached> {
-  const { declareWait, findStuckWaits, withStuckReason } = await import('../../node/detached/stuck-waits.ts')
+  const { declareWait, findStuckWaits, withStuckReason } = await import('../../compute/node/detached/stuck-waits.ts')
   const { name: key } = await namedProgram(system, name, 'read')
   await using _wait = await declareWait(system, key)
   let result: Promise<unknown> | undefined
@@ -129,11 +129,11 @@ async function untilEnded(system: System, name: string): Promise<Detached> {
 
 /** Updates a sweep without reading its run, which has the list of items. Undefined if the run must be read. */
 async function withProgress(system: System, before: Detached): Promise<Detached | undefined> {
-  const { reportedProgressOf } = await import('../../services/durable/runs/read/inspect.ts')
+  const { reportedProgressOf } = await import('../../work/runs/read/inspect.ts')
   const { member } = system.internals
   const expectedState = member.servers(supervisorName).length > 0 ? 'running' : 'waiting'
   if (before.sweep === undefined || before.state !== expectedState) return undefined
-  const { sweepPauseOf } = await import('../../services/detached/inspect.ts')
+  const { sweepPauseOf } = await import('../../compute/detached/inspect.ts')
   if (before.state === 'running' && before.reason !== (await sweepPauseOf(system, before.program))) return undefined
   const status = (await reportedProgressOf(member.engine, before.name)) as Status | undefined
   return status?.state === 'running' ? { ...before, items: status.items, failingHosts: status.failingHosts } : undefined

@@ -3,9 +3,9 @@ import { usageError } from '../../admin/errors.ts'
 import { type ListedProgram, locationOf, programName, programsOf } from '../../admin/running-programs.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { Detached } from '../../services/detached/inspect.ts'
-import { personOf } from '../../services/detached/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { Detached } from '../../compute/detached/inspect.ts'
+import { personOf } from '../../compute/detached/interface.ts'
+import type { System } from '../../system/system.ts'
 import { isProcessOf, stateText } from './detached.ts'
 import { isColleague, noteColleague } from './program-owners.ts'
 
@@ -19,7 +19,7 @@ export async function chosenProcess(system: System, wanted: string, namesake?: D
   const isRunning = ({ info }: ListedProgram): boolean => info.state !== 'ended'
   const byId = listed.filter((each) => isRunning(each) && [String(each.info.pid), locationOf(each)].includes(wanted))
   const byName = listed.filter((each) => programName(each) === wanted)
-  const { listDetached } = await import('../../services/detached/inspect.ts')
+  const { listDetached } = await import('../../compute/detached/inspect.ts')
   const detached = byId.length + byName.length > 0 ? await listDetached(system, true) : []
   const personFor = (each: ListedProgram): string | undefined => {
     const known = detached.find((other) => !other.hasEnded && isProcessOf(other, each))

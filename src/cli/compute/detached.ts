@@ -5,14 +5,14 @@ import { counted } from '../../admin/units.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { isDaemon } from '../../kernel/member-role.ts'
-import type { detachFromHere } from '../../node/detached/submission.ts'
-import { itemName } from '../../services/detached/interface.ts'
-import type { Detached } from '../../services/detached/inspect.ts'
+import type { detachFromHere } from '../../compute/node/detached/submission.ts'
+import { itemName } from '../../compute/detached/interface.ts'
+import type { Detached } from '../../compute/detached/inspect.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import { personName } from '../../os/user-name.ts'
-import { isWorkPaused } from '../../services/members/work-pause.ts'
-import type { NameUse } from '../../services/detached/client.ts'
-import type { System } from '../../services/system.ts'
+import { isWorkPaused } from '../../core/members/work-pause.ts'
+import type { NameUse } from '../../compute/detached/client.ts'
+import type { System } from '../../system/system.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -35,7 +35,7 @@ export const moveProgramCommand = defineCommand({
   exitCodes:
     '0 done, 1 it has ended or runs elsewhere, 2 wrong usage, 3 there is no system, 127 no such host can run it.',
   async run(options, name: string) {
-    const { control } = await import('../../services/detached/client.ts')
+    const { control } = await import('../../compute/detached/client.ts')
     const { to } = options
     await using system = await joinExisting(options)
     const before = await liveProgram(system, name)
@@ -72,7 +72,7 @@ export const freezeCommand = defineCommand({
     ['cardumen freeze render --undo', 'start it on the best host'],
   ],
   async run(options, name: string) {
-    const { control } = await import('../../services/detached/client.ts')
+    const { control } = await import('../../compute/detached/client.ts')
     const kind = options.undo ? 'run' : 'freeze'
     const state = options.undo ? 'running' : 'frozen'
     await using system = await joinExisting(options)
@@ -90,8 +90,8 @@ export async function execDetached(
   file: string,
   options: Parameters<typeof detachFromHere>[2],
 ): Promise<number> {
-  const client = await import('../../services/detached/client.ts')
-  const submission = await import('../../node/detached/submission.ts')
+  const client = await import('../../compute/detached/client.ts')
+  const submission = await import('../../compute/node/detached/submission.ts')
   const { scriptSourceOf } = await import('./submitted-script.ts')
   const name = await submission.detachFromHere(system, file, options, scriptSourceOf(system))
   print(name)
@@ -175,7 +175,7 @@ function reported(detached: Detached, isAsWanted: boolean): number {
 
 /** @param name - as this person calls it. The result has its key. */
 export async function namedProgram(system: System, name: string, use: NameUse): Promise<Detached> {
-  const { unknownProgram } = await import('../../services/detached/inspect.ts')
+  const { unknownProgram } = await import('../../compute/detached/inspect.ts')
   const found = await ownProgram(system, name, use)
   if (found === undefined) throw unknownProgram(`No detached program is named "${name}".`)
   return found
@@ -183,12 +183,12 @@ export async function namedProgram(system: System, name: string, use: NameUse): 
 
 /** Like `namedProgram`, for a name that may be that of something else. */
 export async function ownProgram(system: System, name: string, use: NameUse): Promise<Detached | undefined> {
-  const { programNamed } = await import('../../services/detached/client.ts')
+  const { programNamed } = await import('../../compute/detached/client.ts')
   return await programNamed(system, name, personName(), use)
 }
 
 async function liveProgram(system: System, name: string): Promise<Detached> {
-  const { unknownProgram } = await import('../../services/detached/inspect.ts')
+  const { unknownProgram } = await import('../../compute/detached/inspect.ts')
   const found = await namedProgram(system, name, 'change')
   if (found.hasEnded) throw unknownProgram(stateText(found))
   if (found.program.heldFor !== undefined)

@@ -1,8 +1,8 @@
 /** Obeys or refuses what a submission says in the syntax of another tool, so that none of it is ignored. */
 import type { HostReview } from '../../platform/processes.ts'
-import type { ExecOptions } from '../../services/compute/client.ts'
-import { countOf, type GangRequest, type Items, withItem } from '../../services/detached/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { ExecOptions } from '../../compute/client.ts'
+import { countOf, type GangRequest, type Items, withItem } from '../../compute/detached/interface.ts'
+import type { System } from '../../system/system.ts'
 import { namedScripts } from './named-scripts.ts'
 import { refuseIgnored } from './other-tools.ts'
 import { scriptReader } from './script-reader.ts'

@@ -1,9 +1,9 @@
 /** `cardumen ps --hosts`: what each host offers to queued programs, and how much of it is not reserved. */
 import { isDaemon } from '../../kernel/member-role.ts'
-import { awaitSupervisors } from '../../services/detached/client.ts'
-import { readDeadHosts } from '../../services/members/metrics/inspect.ts'
-import { type Amounts, amountsText, freeOn, offersOf, readLedger } from '../../services/pool/client.ts'
-import type { System } from '../../services/system.ts'
+import { awaitSupervisors } from '../../compute/detached/client.ts'
+import { readDeadHosts } from '../../core/members/metrics/inspect.ts'
+import { type Amounts, amountsText, freeOn, offersOf, readLedger } from '../../compute/pool/client.ts'
+import type { System } from '../../system/system.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print, styled, styledError } from '../shell/terminal.ts'
 

@@ -1,7 +1,7 @@
 /** The options with which a program states its needs, or becomes a gang. */
 import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
-import type { GangRequest, Program } from '../../services/detached/interface.ts'
+import type { GangRequest, Program } from '../../compute/detached/interface.ts'
 import { amountMax, amountsOf, resources } from '../shell/amounts.ts'
 import { option, type OptionsOf, wholeNumber } from '../shell/command.ts'
 import { note } from '../shell/terminal.ts'

@@ -15,7 +15,7 @@ import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promi
 import { isatty } from 'node:tty'
 import { usageError } from '../../admin/errors.ts'
 import { attempt } from '../../base/thrown.ts'
-import type { Pieces } from '../../services/files/interface.ts'
+import type { Pieces } from '../../files/storage/interface.ts'
 import { note } from '../shell/terminal.ts'
 import { hasProducer, inputOwner, inputPosition } from './input-users.ts'
 

@@ -1,10 +1,10 @@
 /** Refuses what was written for a batch scheduler or for GNU parallel and cannot be obeyed, and names our form of it. */
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
-import { openMpiLibrary, openMpiText } from '../../node/detached/mpi/detection.ts'
+import { openMpiLibrary, openMpiText } from '../../compute/node/detached/mpi/detection.ts'
 import { submittedVariables } from '../../os/submitted-variables.ts'
 import { programIdVariable, submitFolderVariable } from '../../platform/processes.ts'
-import { linePlaceholder } from '../../services/detached/interface.ts'
+import { linePlaceholder } from '../../compute/detached/interface.ts'
 import type { NamedScripts } from './named-scripts.ts'
 import { scriptTextFaults } from './script-text.ts'
 

@@ -1,9 +1,9 @@
 /** `cardumen ps --people`: what each person holds now, and has reserved in the runs that are still kept. */
 import { programsOf } from '../../admin/running-programs.ts'
-import { personOf, type ReservedTime, totalTime, withStart } from '../../services/detached/interface.ts'
-import { type Detached, listDetached, listItems } from '../../services/detached/inspect.ts'
-import { type Amounts, amountsText, readLedger, type Reservation } from '../../services/pool/client.ts'
-import type { System } from '../../services/system.ts'
+import { personOf, type ReservedTime, totalTime, withStart } from '../../compute/detached/interface.ts'
+import { type Detached, listDetached, listItems } from '../../compute/detached/inspect.ts'
+import { type Amounts, amountsText, readLedger, type Reservation } from '../../compute/pool/client.ts'
+import type { System } from '../../system/system.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print, styledError } from '../shell/terminal.ts'
 import { isProcessOf } from './detached.ts'

@@ -10,10 +10,10 @@ import {
   type PrintedStart,
   printedStartsOf,
   type StreamName,
-} from '../../node/detached/kept-output.ts'
-import { type Detached, findDetached } from '../../services/detached/inspect.ts'
-import { personOf } from '../../services/detached/interface.ts'
-import type { System } from '../../services/system.ts'
+} from '../../compute/node/detached/kept-output.ts'
+import { type Detached, findDetached } from '../../compute/detached/inspect.ts'
+import { personOf } from '../../compute/detached/interface.ts'
+import type { System } from '../../system/system.ts'
 import type { LogOptions } from '../shell/log-printer.ts'
 import { note } from '../shell/terminal.ts'
 import { isColleague } from './program-owners.ts'

@@ -1,6 +1,6 @@
 /** Prints the logs of kept services, for `cardumen logs` and `cardumen service logs`. */
 import { oneLine } from '../../base/safe-text.ts'
-import type { ServiceLogLine, Services } from '../../services/compute/keeper/interface.ts'
+import type { ServiceLogLine, Services } from '../../compute/keeper/interface.ts'
 import { option, type OptionsOf, wholeNumber } from '../shell/command.ts'
 import { type Log, logInputs, printLogs } from '../shell/log-printer.ts'
 import { note, print, printColoured } from '../shell/terminal.ts'

@@ -8,12 +8,12 @@ import { usageError } from '../../admin/errors.ts'
 import { membersOf } from '../../admin/shown-members.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { type ListedProgram, programName, programsOf } from '../../admin/running-programs.ts'
-import type { Detached } from '../../services/detached/inspect.ts'
+import type { Detached } from '../../compute/detached/inspect.ts'
 import { chosenProcess } from './chosen-process.ts'
 import { detailsOf, isProcessOf, namedProgram, ownProgram, noteWorkPause, stateText } from './detached.ts'
 import type { SignalName } from '../../platform/processes.ts'
 import { personName } from '../../os/user-name.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { joinRunning, unknownMember } from '../shell/joined.ts'
 import { type Column, tableOf } from '../shell/table.ts'
@@ -45,9 +45,9 @@ export const psCommand = defineCommand({
     if (options.hosts)
       return await (await import('./host-capacities.ts')).printCapacities(system, options.json === true)
     const { listed, silent } = await programsOf(system)
-    const { findStuckWaits, withStuckReason } = await import('../../node/detached/stuck-waits.ts')
+    const { findStuckWaits, withStuckReason } = await import('../../compute/node/detached/stuck-waits.ts')
     const stuck = await findStuckWaits(system)
-    const { nameFor } = await import('../../services/detached/client.ts')
+    const { nameFor } = await import('../../compute/detached/client.ts')
     const detached = (await detachedToShow(system, name, options.all === true)).map((each) => ({
       ...detachedFacts(withStuckReason(each, stuck), listed),
       name: nameFor(each, personName()),
@@ -69,7 +69,7 @@ export const psCommand = defineCommand({
 
 /** A sweep is followed by its live items, but by only the first of those that are waiting, unless it was named. */
 async function detachedToShow(system: System, name: string | undefined, withEnded: boolean): Promise<Detached[]> {
-  const { listDetached, listItems } = await import('../../services/detached/inspect.ts')
+  const { listDetached, listItems } = await import('../../compute/detached/inspect.ts')
   if (name !== undefined) {
     const named = await namedProgram(system, name, 'read')
     const items = named.sweep && (await listItems(system, named.sweep, ({ state }) => withEnded || state !== 'done'))
@@ -184,8 +184,8 @@ export const killCommand = defineCommand({
 })
 
 async function signalProgram(system: System, wanted: string, name: SignalName): Promise<string> {
-  const { untilDetached } = await import('../../services/detached/client.ts')
-  const { listItems } = await import('../../services/detached/inspect.ts')
+  const { untilDetached } = await import('../../compute/detached/client.ts')
+  const { listItems } = await import('../../compute/detached/inspect.ts')
   const detached = await ownProgram(system, wanted, 'change')
   if (detached === undefined || detached.hasEnded)
     return await signalProcess(system, await chosenProcess(system, wanted, detached), name)
@@ -212,14 +212,14 @@ async function signalProgram(system: System, wanted: string, name: SignalName): 
 }
 
 async function signalProcess(system: System, program: ListedProgram, name: SignalName): Promise<string> {
-  const { Process } = await import('../../services/compute/interface.ts')
+  const { Process } = await import('../../compute/interface.ts')
   await system.open(Process, program.process).signal({ name })
   return `${name} sent to ${programName(program)} (pid ${program.info.pid}) on ${program.memberId}.`
 }
 
 async function signalMember(system: System, wanted: string, name: SignalName): Promise<string> {
-  const { ownHostOf, runningDaemons } = await import('../../node/local/daemon-records.ts')
-  const { signalMemberProcess } = await import('../../node/daemons/member-signals.ts')
+  const { ownHostOf, runningDaemons } = await import('../../core/node/local/daemon-records.ts')
+  const { signalMemberProcess } = await import('../../system/node/daemons/member-signals.ts')
   const entry = membersOf(system).find((member) => member.id === wanted)
   if (entry !== undefined && entry.host !== ownHostOf(system))
     throw usageError(`${wanted} is on ${entry.host}.`, 'Run the command there.')

@@ -3,10 +3,10 @@ import { someOf } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { personName } from '../../os/user-name.ts'
 import { workModuleOf } from '../../platform/work-modules.ts'
-import type { Detached } from '../../services/detached/inspect.ts'
-import { personOf, workName } from '../../services/detached/interface.ts'
-import type { RunSummary } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import type { Detached } from '../../compute/detached/inspect.ts'
+import { personOf, workName } from '../../compute/detached/interface.ts'
+import type { RunSummary } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { note, styledError } from '../shell/terminal.ts'
 
 export function isColleague(person: string | undefined): person is string {
@@ -26,7 +26,7 @@ export function noteColleague(name: string, kind: string, person: string | undef
  * @returns whether any of them is a colleague's.
  */
 export async function noteOwners(system: System, names: readonly string[]): Promise<boolean> {
-  const { findDetached } = await import('../../services/detached/inspect.ts')
+  const { findDetached } = await import('../../compute/detached/inspect.ts')
   const programs: Detached[] = []
   for (const name of new Set(names)) {
     // The command itself reports a run that cannot be read.

@@ -10,7 +10,7 @@ import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { personName } from '../../os/user-name.ts'
 import type { SignalName } from '../../platform/processes.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { Recipe, RecipeEnd } from './recipe-shell.ts'
 
 const idleMs = 3_000
@@ -62,9 +62,9 @@ async function failed(error: unknown): Promise<RecipeEnd> {
 
 /** If joining fails or the member ends, the placer closes its socket, so that the next attempt starts another. */
 async function join(): Promise<System> {
-  const { joinAsCommand } = await import('../../node/join.ts')
-  const { locationAt } = await import('../../node/local/state-folder.ts')
-  await (await import('../../node/local/remembered-system.ts')).useRememberedSystem(locationAt(stateFolder))
+  const { joinAsCommand } = await import('../../system/node/join.ts')
+  const { locationAt } = await import('../../core/node/local/state-folder.ts')
+  await (await import('../../core/node/local/remembered-system.ts')).useRememberedSystem(locationAt(stateFolder))
   const joined = joinAsCommand('sh', { ...locationAt(stateFolder), create: false, viewer: { person: personName() } })
   const stopListening = (): void => void server.close()
   joined.then((system) => system.ended).then(stopListening, stopListening)

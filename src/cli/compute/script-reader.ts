@@ -1,11 +1,11 @@
 /** Reads a script on its submitter's side, from where the program will find it. That may be the person's home on a host. */
 import { homedir } from 'node:os'
 import { posix } from 'node:path'
-import { headOf } from '../../node/detached/file-head.ts'
+import { headOf } from '../../compute/node/detached/file-head.ts'
 import { folderNameOf, personName } from '../../os/user-name.ts'
 import type { HostReview } from '../../platform/processes.ts'
-import type { ExecOptions } from '../../services/compute/client.ts'
-import type { System } from '../../services/system.ts'
+import type { ExecOptions } from '../../compute/client.ts'
+import type { System } from '../../system/system.ts'
 
 /** Resolves to the beginning of the file as Latin-1, or to '' if it cannot be read here. The path may begin with `~/`. */
 export type ScriptReader = (path: string) => Promise<string>

@@ -1,8 +1,8 @@
 /** `cardumen service` and `cardumen upgrade`: declare, inspect and replace the services that the system keeps running. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { ServiceDescription, ServiceSettings } from '../../services/compute/keeper/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { ServiceDescription, ServiceSettings } from '../../compute/keeper/interface.ts'
+import type { System } from '../../system/system.ts'
 import { addVariable } from './attached-program.ts'
 import {
   argument,

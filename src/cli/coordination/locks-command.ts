@@ -1,6 +1,6 @@
 /** `cardumen work locks` and `cardumen work leaders`: who holds what, and who waits. They read the engine, and ask no holder. */
 import { memberOf } from '../../base/identifiers.ts'
-import type { ListedQueue, Ticket } from '../../services/coordination/locks/client.ts'
+import type { ListedQueue, Ticket } from '../../coordination/locks/client.ts'
 import { argument, defineCommand, option, type OptionsOf } from '../shell/command.ts'
 import { byPath } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -65,7 +65,7 @@ async function show(
   const { member, prefix = '/' } = options
   for (const each of [path ?? '/', prefix]) checkedPath(each)
   await using system = await joinExisting(options)
-  const { listQueues } = await import('../../services/coordination/locks/client.ts')
+  const { listQueues } = await import('../../coordination/locks/client.ts')
   const resource = path === undefined ? undefined : await system.internals.resources.existing(path, kinds)
   const all = await listQueues(system.internals.member.engine)
   const queues = all

@@ -3,18 +3,14 @@ import { hidingOptions } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { checked } from '../../kernel/schemas.ts'
-import type { ListedTopic } from '../../services/coordination/topics/client.ts'
-import type {
-  FailedMessage,
-  Subscription,
-  SubscriptionDescription,
-} from '../../services/coordination/topics/interface.ts'
+import type { ListedTopic } from '../../coordination/topics/client.ts'
+import type { FailedMessage, Subscription, SubscriptionDescription } from '../../coordination/topics/interface.ts'
 import { argument, chosenAction, defineCommand, option, type StandardOptions, wholeNumber } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { countColumn, errorFacts, printByPath, timeText, valueText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath, isPath } from '../../admin/path-text.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print } from '../shell/terminal.ts'
 import { counted, duration, parseDuration } from '../../admin/units.ts'
@@ -56,10 +52,10 @@ export const topicsCommand = defineCommand({
     await using system = await joinExisting(options)
     const resource = path === undefined ? undefined : await system.internals.resources.existing(path, ['topic'])
     if (path === undefined || name === undefined) {
-      const { listTopics } = await import('../../services/coordination/topics/client.ts')
+      const { listTopics } = await import('../../coordination/topics/client.ts')
       return list(await Array.fromAsync(listTopics(system.internals.member, resource?.id)), path, options)
     }
-    const { defineTopic } = await import('../../services/coordination/topics/interface.ts')
+    const { defineTopic } = await import('../../coordination/topics/interface.ts')
     const anything = checked('anything', (_): _ is unknown => true)
     const subscription = system.subscription(defineTopic('any', anything).at(path), name)
     if (options.pause) await subscription.pause()

@@ -1,12 +1,12 @@
 /** What `work check` reads of a system. It joins one of this release, and reads an earlier one without converting it. */
 import { recoverWith } from '../../base/cardumen-error.ts'
-import { lazyBundleFiles } from '../../node/bundles/sent-code.ts'
-import { projectFolderOf } from '../../node/local/state-folder.ts'
-import { ContentFolder } from '../../node/platform/content-folder.ts'
+import { lazyBundleFiles } from '../../compute/node/bundles/sent-code.ts'
+import { projectFolderOf } from '../../core/node/local/state-folder.ts'
+import { ContentFolder } from '../../core/node/platform/content-folder.ts'
 import type { PinnedArchive } from '../../platform/bundle-files.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { Contents } from '../../services/contents/client.ts'
-import { liveRuns, type SavedRun, savedRunOf } from '../../services/durable/runs/read/inspect.ts'
+import type { Contents } from '../../core/contents/client.ts'
+import { liveRuns, type SavedRun, savedRunOf } from '../../work/runs/read/inspect.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
 
@@ -36,8 +36,8 @@ export async function openCheckedState(options: StandardOptions): Promise<Checke
 }
 
 async function openEarlierState(options: StandardOptions): Promise<CheckedState> {
-  const { openEarlierSnapshot, placeOf } = await import('../../node/conversion/earlier-system.ts')
-  const { earlierLiveRuns, earlierSavedRunOf } = await import('../../services/durable/runs/conversion/inspect.ts')
+  const { openEarlierSnapshot, placeOf } = await import('../../system/node/conversion/earlier-system.ts')
+  const { earlierLiveRuns, earlierSavedRunOf } = await import('../../work/runs/conversion/inspect.ts')
   const place = placeOf(options)
   const snapshot = await openEarlierSnapshot(place)
   const bundles = lazyBundleFiles({

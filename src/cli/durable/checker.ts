@@ -10,17 +10,11 @@ import type { Engine } from '../../platform/engine.ts'
 import { detachedWork } from '../../platform/processes.ts'
 import type { Project } from '../../platform/project.ts'
 import { workModuleOf, workNameOf } from '../../platform/work-modules.ts'
-import type { StoredValue } from '../../services/contents/interface.ts'
-import { readableObjects } from '../../services/durable/objects/inspect.ts'
-import {
-  latestNameOf,
-  readMoves,
-  type SavedRun,
-  unpinnableProblemOf,
-  Versions,
-} from '../../services/durable/runs/read/inspect.ts'
-import { type ScheduleRow, scheduleTable, templateAt } from '../../services/durable/schedules/inspect.ts'
-import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
+import type { StoredValue } from '../../core/contents/interface.ts'
+import { readableObjects } from '../../work/objects/inspect.ts'
+import { latestNameOf, readMoves, type SavedRun, unpinnableProblemOf, Versions } from '../../work/runs/read/inspect.ts'
+import { type ScheduleRow, scheduleTable, templateAt } from '../../work/schedules/inspect.ts'
+import type { Incompatibility } from '../../work/replay/changed-code/rehearsal.ts'
 import type { CheckProcess, Exported, Question } from './check-process.ts'
 import type { CheckedState } from './checked-state.ts'
 

@@ -1,7 +1,7 @@
 /** `cardumen work damaged`: lists the rows of runs, queues, schedules and objects that cannot be read, and removes damaged ones. */
 import { usageError } from '../../admin/errors.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { UnreadableRow } from '../../services/durable/runs/read/inspect.ts'
+import type { UnreadableRow } from '../../work/runs/read/inspect.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -25,7 +25,7 @@ export const damagedCommand = defineCommand({
   exitCodes: '0 done, 1 the row does not exist or is not damaged, 2 wrong usage, 3 there is no system.',
   async run({ remove, json, ...options }, row: string | undefined) {
     if ((row === undefined) === (remove === true)) throw usageError('Give both a row and --remove, or neither.')
-    const { removeDamagedRow, unreadableRows } = await import('../../services/durable/runs/read/inspect.ts')
+    const { removeDamagedRow, unreadableRows } = await import('../../work/runs/read/inspect.ts')
     await using system = await joinExisting(options)
     if (row === undefined) return list(await Array.fromAsync(unreadableRows(system.internals.member)), json === true)
     const removed = await removeDamagedRow(system.internals, row)

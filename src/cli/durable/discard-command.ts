@@ -1,9 +1,9 @@
 /** `cardumen work discard`: ends the unfinished work that a copy has from its original. */
 import { counted } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { DiscardedWork, Listed } from '../../services/discard.ts'
-import { reviewDatabase } from '../../services/members/confirmed-database.ts'
-import { type DiscardedKind, discardedKinds } from '../../services/members/discard-report.ts'
+import type { DiscardedWork, Listed } from '../../system/discard.ts'
+import { reviewDatabase } from '../../core/members/confirmed-database.ts'
+import { type DiscardedKind, discardedKinds } from '../../core/members/discard-report.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -45,7 +45,7 @@ export const discardCommand = defineCommand({
   ],
   exitCodes: '0 done, 1 work is not paused or you have not agreed, 2 wrong usage, 3 there is no system.',
   async run(options) {
-    const { checkPaused, declaredWork, discardWork, totalOf } = await import('../../services/discard.ts')
+    const { checkPaused, declaredWork, discardWork, totalOf } = await import('../../system/discard.ts')
     const isJson = options.json === true
     await announceSystem(options)
     await using system = await joinExisting(options)

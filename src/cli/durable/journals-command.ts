@@ -26,8 +26,8 @@ export const journalsCommand = defineCommand({
   ],
   async run({ limit, json, ...options }, folder: string, keys: string[]) {
     if (folder === '') throw usageError('The name of the folder is empty.')
-    const { findRun, liveRuns, savedRunOf } = await import('../../services/durable/runs/read/inspect.ts')
-    const { writeJournalFile } = await import('../../testing/journal-file.ts')
+    const { findRun, liveRuns, savedRunOf } = await import('../../work/runs/read/inspect.ts')
+    const { writeJournalFile } = await import('../../work/testing/journal-file.ts')
     await using system = await joinExisting(options)
     const { member, contents } = system.internals
     const runs =

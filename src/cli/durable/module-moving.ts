@@ -17,9 +17,9 @@ import {
   readMoves,
   recordMove,
   runsOfModule,
-} from '../../services/durable/runs/read/inspect.ts'
-import { moveSchedules } from '../../services/durable/schedules/inspect.ts'
-import type { System } from '../../services/system.ts'
+} from '../../work/runs/read/inspect.ts'
+import { moveSchedules } from '../../work/schedules/inspect.ts'
+import type { System } from '../../system/system.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { note, print } from '../shell/terminal.ts'

@@ -1,12 +1,12 @@
 /** `cardumen work objects`: lists durable objects, shows one with its state, and skips a call that does not end. */
 import { hidingOptions } from '../shell/hiding-options.ts'
 import { usageError } from '../../admin/errors.ts'
-import type { ObjectSummary } from '../../services/durable/objects/inspect.ts'
+import type { ObjectSummary } from '../../work/objects/inspect.ts'
 import { argument, defineCommand, option, type OptionsOf, wholeNumber } from '../shell/command.ts'
 import { printByPath, printFacts, timeText, valueText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import type { Column } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { duration, size } from '../../admin/units.ts'
@@ -50,9 +50,7 @@ export const objectsCommand = defineCommand({
     if (path !== undefined && (prefix ?? service ?? member ?? stuck ?? limit) !== undefined)
       throw usageError('Give either a path or the options of a list, not both.')
     await using system = await joinExisting(options)
-    const { describeObject, listObjects, retryObject, skipCalls } = await import(
-      '../../services/durable/objects/inspect.ts'
-    )
+    const { describeObject, listObjects, retryObject, skipCalls } = await import('../../work/objects/inspect.ts')
     if (path === undefined) {
       const pages = listObjects(
         system.internals,

@@ -1,6 +1,6 @@
 /** `cardumen work pause` and `cardumen work resume`: the pause of all work. */
-import { copyText, reviewDatabase } from '../../services/members/confirmed-database.ts'
-import { pauseWork, resumeWork } from '../../services/members/work-pause.ts'
+import { copyText, reviewDatabase } from '../../core/members/confirmed-database.ts'
+import { pauseWork, resumeWork } from '../../core/members/work-pause.ts'
 import { defineCommand, jsonOption } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { note, print } from '../shell/terminal.ts'

@@ -2,10 +2,10 @@
 import { hiddenFields } from '../../admin/hiding.ts'
 import { hiddenInLogOf, programOfRun } from '../../admin/program-variables.ts'
 import { oneLine, safeLine } from '../../base/safe-text.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { isOfStep } from '../../platform/run-output.ts'
-import type { LogLine, RunHandle } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import type { LogLine, RunHandle } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { type Log, type LogOptions, printLogs } from '../shell/log-printer.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 

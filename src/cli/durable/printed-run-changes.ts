@@ -5,13 +5,7 @@ import { changeQuietly, type ChangeOptions, changesAtOnce, unlessRemoved } from 
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { chunksFrom } from '../../base/chunks.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import {
-  type Exclusion,
-  exclusions,
-  type Runs,
-  type RunSummary,
-  type UnchangedRun,
-} from '../../services/durable/run-types.ts'
+import { type Exclusion, exclusions, type Runs, type RunSummary, type UnchangedRun } from '../../work/run-types.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import { option } from '../shell/command.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'

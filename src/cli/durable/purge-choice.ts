@@ -1,10 +1,10 @@
 /** Decides which runs `work runs --purge` deletes. Its dry run, its question and the deletion itself all ask here. */
 import type { Engine } from '../../platform/engine.ts'
-import { workName } from '../../services/detached/interface.ts'
-import { describeRun, listRuns, movedPrefixOf } from '../../services/durable/runs/read/inspect.ts'
-import type { RunFilter, RunSummary } from '../../services/durable/run-types.ts'
+import { workName } from '../../compute/detached/interface.ts'
+import { describeRun, listRuns, movedPrefixOf } from '../../work/runs/read/inspect.ts'
+import type { RunFilter, RunSummary } from '../../work/run-types.ts'
 import { programNameOf } from '../compute/program-owners.ts'
-import { Deletion, type DeletionRules, inheritsTag, readableRunsAt } from '../../services/durable/runs/client.ts'
+import { Deletion, type DeletionRules, inheritsTag, readableRunsAt } from '../../work/runs/client.ts'
 
 interface Wanted {
   readonly filter: RunFilter

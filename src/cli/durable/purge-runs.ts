@@ -2,13 +2,13 @@
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import type { NodeReport } from '../../engines/etcd/etcd-inspector.ts'
-import type { HostFile } from '../../node/hosts/host-file.ts'
-import type { PasswordOptions } from '../../node/hosts/root-access.ts'
-import { stateFolderOf } from '../../node/local/state-folder.ts'
-import { hostOf } from '../../node/joining/open-engine.ts'
+import type { HostFile } from '../../core/node/hosts/host-file.ts'
+import type { PasswordOptions } from '../../core/node/hosts/root-access.ts'
+import { stateFolderOf } from '../../core/node/local/state-folder.ts'
+import { hostOf } from '../../system/node/joining/open-engine.ts'
 import { lastArgument } from '../../os/command-word.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { OwedUndo, RunDeletion, RunFilter } from '../../services/durable/run-types.ts'
+import type { OwedUndo, RunDeletion, RunFilter } from '../../work/run-types.ts'
 import { noteOwners } from '../compute/program-owners.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -18,7 +18,7 @@ import { confirmMany } from '../shell/question.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
 import { counted } from '../../admin/units.ts'
 import { unlessRemoved } from '../../admin/run-changes.ts'
-import { describeRun } from '../../services/durable/runs/read/inspect.ts'
+import { describeRun } from '../../work/runs/read/inspect.ts'
 import { stepLabelOf, undoAdviceFor } from './undos-command.ts'
 import { knownRunsOfKey, PurgeChoice } from './purge-choice.ts'
 
@@ -145,7 +145,7 @@ function owingAdviceFor(key: string | undefined, undos?: readonly OwedUndo[]): s
 async function freeEtcd(folder: string, host: HostFile, options: PurgeOptions): Promise<void> {
   const { EtcdInspector, isFilling } = await import('../../engines/etcd/etcd-inspector.ts')
   const { reclaimSpace } = await import('../../engines/etcd/reclaim-space.ts')
-  const { rootPassword } = await import('../../node/hosts/root-access.ts')
+  const { rootPassword } = await import('../../core/node/hosts/root-access.ts')
   const { spaceText } = await import('../../admin/host-health.ts')
   const inspect = async (): Promise<NodeReport> => {
     using inspector = new EtcdInspector(host.engine)

@@ -7,10 +7,10 @@ import { counted } from '../../admin/units.ts'
 import { usageError } from '../../admin/errors.ts'
 import { chunksFrom } from '../../base/chunks.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import { queuePathOf } from '../../platform/queue-names.ts'
-import type { EmptiedJob } from '../../services/durable/queues/client.ts'
-import type { EndedJob, FailedJob, QueueDescription } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import { queuePathOf } from '../../work/model/queue-names.ts'
+import type { EmptiedJob } from '../../work/queues/client.ts'
+import type { EndedJob, FailedJob, QueueDescription } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import {
   argument,
@@ -24,7 +24,7 @@ import {
 import { countColumn, errorFacts, printByPath, printFacts, timeText, valueText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { checkedPath } from '../../admin/path-text.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { confirmMany } from '../shell/question.ts'
 import type { Column } from '../shell/table.ts'
@@ -158,7 +158,7 @@ function cleanedState(text: string): (typeof cleaned)[number] {
 }
 
 async function listCancelled(pages: AsyncIterable<readonly EmptiedJob[]>, isJson: boolean): Promise<void> {
-  const { unchangedRun } = await import('../../services/durable/runs/client.ts')
+  const { unchangedRun } = await import('../../work/runs/client.ts')
   let count = 0
   for await (const jobs of pages) {
     count += jobs.length
@@ -180,7 +180,7 @@ async function follow(jobs: AsyncIterable<EndedJob>, isJson: boolean): Promise<v
 
 async function list(system: System, isJson: boolean): Promise<void> {
   const { internals } = system
-  const { describeQueues } = await import('../../services/durable/queues/inspect.ts')
+  const { describeQueues } = await import('../../work/queues/inspect.ts')
   const queues = await internals.queues.all()
   const rows: QueueDescription[] = []
   {

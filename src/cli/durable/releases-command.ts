@@ -1,6 +1,6 @@
 /** `cardumen work releases`: which releases of each module and work are alive, and which runs still need each. */
 import { releaseNameOf, releaseStateOf } from '../../admin/release-labels.ts'
-import type { VersionInUse } from '../../services/durable/runs/read/inspect.ts'
+import type { VersionInUse } from '../../work/runs/read/inspect.ts'
 import { defineCommand, option } from '../shell/command.ts'
 import { timeText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'
@@ -18,7 +18,7 @@ export const releasesCommand = defineCommand({
   examples: [['cardumen work releases', 'whether the old release can be stopped']],
   exitCodes: '0 done, 2 wrong usage, 3 there is no system.',
   async run({ json, ...options }) {
-    const { versionsInUse } = await import('../../services/durable/runs/read/inspect.ts')
+    const { versionsInUse } = await import('../../work/runs/read/inspect.ts')
     await using system = await joinExisting(options)
     const { member, workers } = system.internals
     const versions = await versionsInUse(member.engine, workers, (count) => note(`${count} runs read…`))

@@ -6,7 +6,7 @@ import {
   type RunDescription,
   type RunSummary,
   type StepDescription,
-} from '../../services/durable/run-types.ts'
+} from '../../work/run-types.ts'
 import { timeText, valueText } from '../shell/printed-facts.ts'
 import type { Column } from '../shell/table.ts'
 

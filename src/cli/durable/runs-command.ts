@@ -17,7 +17,7 @@ import {
   type RunSummary,
   type RunSearchPage,
   type UnchangedRun,
-} from '../../services/durable/run-types.ts'
+} from '../../work/run-types.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import {
   argument,
@@ -33,7 +33,7 @@ import { errorFacts, printFacts, timeText, valueText } from '../shell/printed-fa
 import { passwordOption } from '../hosts/host-options.ts'
 import { joinExisting, joinUnlessFull, openExisting } from '../shell/joined.ts'
 import { noteOwners, programNameOf } from '../compute/program-owners.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { changesAtOnce, exclusionsFor } from '../../admin/run-changes.ts'
 import { tableOf } from '../shell/table.ts'
 import { note, outputDrained, print } from '../shell/terminal.ts'
@@ -43,8 +43,8 @@ import { printEvents, printLog } from './print-run-output.ts'
 import { attemptText, awaitedText, runColumns, runColumnsFor, stepColumns, valueTexts } from './run-tables.ts'
 import { stepLabelOf, undoAdviceFor } from './undos-command.ts'
 import { chunksOf } from '../../base/chunks.ts'
-import type { System } from '../../services/system.ts'
-import { keyOfText } from '../../platform/run-keys.ts'
+import type { System } from '../../system/system.ts'
+import { keyOfText } from '../../work/model/run-keys.ts'
 
 type Options = OptionsOf<typeof inputs>
 type Finder = Pick<Runs, 'list' | 'search'>
@@ -204,7 +204,7 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
 
 /** The command changes the runs that it has listed, so it cannot wait for a start that is held. */
 async function applyCommittedStarts({ internals }: System, options: Options): Promise<void> {
-  const { mayMatch } = await import('../../services/durable/runs/client.ts')
+  const { mayMatch } = await import('../../work/runs/client.ts')
   const filter = filterOf(options)
   for (const { key } of await internals.runs.committed.apply({ timeoutMs: Infinity }, (start) =>
     mayMatch(start, filter),
@@ -218,9 +218,7 @@ function finderOf({ runs, internals }: System, { stuck }: Options): Finder {
 }
 
 async function readWhileFull(options: Options, key: string | undefined): Promise<void> {
-  const { describeRun, listRuns, searchRuns, withStoredKey } = await import(
-    '../../services/durable/runs/read/inspect.ts'
-  )
+  const { describeRun, listRuns, searchRuns, withStoredKey } = await import('../../work/runs/read/inspect.ts')
   await using engine = await openExisting(options)
   if (key === undefined)
     await list(
@@ -434,7 +432,7 @@ async function changeAll(system: System, options: Options): Promise<number | voi
     for (const { key } of page) listed.push(key)
     programs.push(...programsAffected(page, options))
   }
-  const { withoutAwaitedHeirs } = await import('../../services/durable/runs/client.ts')
+  const { withoutAwaitedHeirs } = await import('../../work/runs/client.ts')
   const tag = (options.cancel ?? options.retry) ? options.tag : undefined
   const found = (await withoutAwaitedHeirs(system.internals.member.engine, listed, tag)).map((key) => ({ key }))
   const reachesColleague = await noteOwners(system, programs)
@@ -466,7 +464,7 @@ function programsAffected(runs: readonly RunSummary[], { retry }: Options): stri
 
 async function noteUndos({ internals }: System, keys: readonly string[], { cancel, force }: Options): Promise<void> {
   if (!cancel || force) return
-  const { runsThatWouldUndo } = await import('../../services/durable/runs/read/inspect.ts')
+  const { runsThatWouldUndo } = await import('../../work/runs/read/inspect.ts')
   const undoing: string[] = []
   for (const some of chunksOf(keys, changesAtOnce))
     undoing.push(...(await runsThatWouldUndo(internals.member.engine, some)))
@@ -476,7 +474,7 @@ async function noteUndos({ internals }: System, keys: readonly string[], { cance
 }
 
 async function cancelWithDescendants(system: System, options: Options): Promise<void> {
-  const { onlyTagOf } = await import('../../services/durable/runs/read/inspect.ts')
+  const { onlyTagOf } = await import('../../work/runs/read/inspect.ts')
   const { stuck, pinnedTo, limit, force } = options
   const keys: string[] = []
   const programs: string[] = []

@@ -2,7 +2,7 @@
 import { hiddenFields } from '../../admin/hiding.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import { contentBytesMax } from '../../services/contents/interface.ts'
+import { contentBytesMax } from '../../core/contents/interface.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { joinExisting } from '../shell/joined.ts'
 import { jsonOperand } from '../shell/json-operand.ts'

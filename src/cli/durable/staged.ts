@@ -1,9 +1,9 @@
 /** `cardumen work staged`: lists the writes that were committed with a program's transaction, and refused afterwards. */
 import { chunksOf } from '../../base/chunks.ts'
 import { pagesOf } from '../../kernel/engine-rows.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { type Engine, operationsPerTransactionMax } from '../../platform/engine.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import {
   refusedPrefix,
   type RefusedWrite,
@@ -11,7 +11,7 @@ import {
   stagedAtMsOf,
   stagedPages,
   writeOf,
-} from '../../store/staged-rows.ts'
+} from '../../core/store/staged-rows.ts'
 import { argument, defineCommand, option } from '../shell/command.ts'
 import { usageError } from '../../admin/errors.ts'
 import { exitCode } from '../shell/exit-code.ts'
@@ -65,7 +65,7 @@ async function listRefused(engine: Engine): Promise<void> {
 }
 
 async function printCalls({ internals: { member, contents } }: System): Promise<void> {
-  const { readRefusedCall } = await import('../../services/refused-calls.ts')
+  const { readRefusedCall } = await import('../../system/refused-calls.ts')
   for await (const refused of refusedWrites(member.engine)) {
     const { kept: _, bytes: __, ...facts } = refused
     print(JSON.stringify(plain({ ...facts, ...(await readRefusedCall(member.engine, contents, refused)) }, false)))

@@ -5,10 +5,10 @@ import { hiddenFields } from '../../admin/hiding.ts'
 import { readJson } from '../../admin/text-file.ts'
 import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { lastArgument } from '../../os/command-word.ts'
-import { contentBytesMax } from '../../services/contents/interface.ts'
-import type { StartedRun } from '../../services/durable/run-types.ts'
+import { contentBytesMax } from '../../core/contents/interface.ts'
+import type { StartedRun } from '../../work/run-types.ts'
 import {
   argument,
   defineCommand,

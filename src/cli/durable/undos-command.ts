@@ -8,8 +8,8 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { oneLine } from '../../base/safe-text.ts'
 import { lastArgument } from '../../os/command-word.ts'
-import type { OwedUndo, Runs, RunSummary } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import type { OwedUndo, Runs, RunSummary } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { argument, defineCommand, option, type OptionsOf, timeOption, wholeNumber } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { hidingOptions } from '../shell/hiding-options.ts'
@@ -109,7 +109,7 @@ function checkUsage(options: Options, key: string | undefined): void {
 }
 
 async function rowsOf(system: System, run: RunSummary, wanted: Choice): Promise<Row[]> {
-  const { allOwedUndos } = await import('../../services/durable/runs/read/inspect.ts')
+  const { allOwedUndos } = await import('../../work/runs/read/inspect.ts')
   const { key, functionName, state, endedAtMs } = run
   return (await allOwedUndos(system.internals.member.engine, run))
     .filter(

@@ -1,7 +1,7 @@
 /** `cardumen work views`: creates the SQL views in PostgreSQL, or names the file of SQLite that has them. */
 import { usageError } from '../../admin/errors.ts'
 import { stateFiles } from '../../engines/sqlite/state-files.ts'
-import { engineAddressOf, isHostFolder, postgresAddressOf, stateFolderOf } from '../../node/local/state-folder.ts'
+import { engineAddressOf, isHostFolder, postgresAddressOf, stateFolderOf } from '../../core/node/local/state-folder.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { print, printUnredacted } from '../shell/terminal.ts'
 import { existingFolder } from '../system/backup-command.ts'

@@ -3,7 +3,7 @@ import { hiddenFields } from '../../admin/hiding.ts'
 import { usageError } from '../../admin/errors.ts'
 import { counted } from '../../admin/units.ts'
 import { oneLine } from '../../base/safe-text.ts'
-import type { Incompatibility } from '../../services/durable/replay/rehearsal.ts'
+import type { Incompatibility } from '../../work/replay/changed-code/rehearsal.ts'
 import { argument, defineCommand, option, repeated, timeOption } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { note, outputDrained, print, styled } from '../shell/terminal.ts'
@@ -40,9 +40,9 @@ export const checkCommand = defineCommand({
     if (options.timeout <= 0) throw usageError('--timeout must be more than 0.')
     const providers = (options.provider ?? []).map(providerOf)
     const { memberSettingsOf } = await import('../shell/member-settings.ts')
-    const { memberEnvironmentOf } = await import('../../node/local/member-environment.ts')
-    const { ProjectFiles } = await import('../../node/jobs/project-files.ts')
-    const { stateFolderOf, workingProjectOf } = await import('../../node/local/state-folder.ts')
+    const { memberEnvironmentOf } = await import('../../core/node/local/member-environment.ts')
+    const { ProjectFiles } = await import('../../compute/node/jobs/project-files.ts')
+    const { stateFolderOf, workingProjectOf } = await import('../../core/node/local/state-folder.ts')
     const { CheckProcess } = await import('./check-process.ts')
     const { openCheckedState } = await import('./checked-state.ts')
     const { Checker } = await import('./checker.ts')

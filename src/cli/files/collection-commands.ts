@@ -14,10 +14,10 @@ import {
   setGraceMs,
   splitLinks,
   usageOf,
-} from '../../services/files/client.ts'
-import { markedPath, unmarkedName } from '../../services/files/inspect.ts'
-import type { DeletedFile } from '../../services/files/interface.ts'
-import type { System } from '../../services/system.ts'
+} from '../../files/storage/client.ts'
+import { markedPath, unmarkedName } from '../../files/storage/inspect.ts'
+import type { DeletedFile } from '../../files/storage/interface.ts'
+import type { System } from '../../system/system.ts'
 import { checkBoundSparesColleagues, checkGraceSparesColleagues } from '../shell/colleagues-history.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { timeText } from '../shell/printed-facts.ts'

@@ -6,8 +6,8 @@ import { copiesStateOf, countHosts, type Location, weakestOf } from '../../admin
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
 import { isServerGone } from '../../base/temporary-errors.ts'
-import type { ContentReference } from '../../services/contents/interface.ts'
-import { markedPath } from '../../services/files/inspect.ts'
+import type { ContentReference } from '../../core/contents/interface.ts'
+import { markedPath } from '../../files/storage/inspect.ts'
 import {
   forgetRepair,
   readBandwidth,
@@ -15,10 +15,10 @@ import {
   type RepairOptions,
   setBandwidth,
   type WantedCopies,
-} from '../../services/files/client.ts'
-import { copiesMax, type FileStat } from '../../services/files/interface.ts'
-import { mayBeFile } from '../../services/naming/file-objects.ts'
-import type { System } from '../../services/system.ts'
+} from '../../files/storage/client.ts'
+import { copiesMax, type FileStat } from '../../files/storage/interface.ts'
+import { mayBeFile } from '../../core/naming/file-objects.ts'
+import type { System } from '../../system/system.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Failures, missingFileHint } from '../shell/print-failure.ts'

@@ -1,7 +1,7 @@
 /** The commands for files: `put`, `get`, `cp`, `cat`, `stat`, `du` and `export`. Their work loads when one runs. */
 import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
-import { copiesDefault, copiesMax } from '../../services/files/interface.ts'
+import { copiesDefault, copiesMax } from '../../files/storage/interface.ts'
 import { argument, defineCommand, option, wholeNumber } from '../shell/command.ts'
 import { forceOption } from '../shell/forcing.ts'
 import { Interruption } from '../shell/interruption.ts'
@@ -200,7 +200,7 @@ export const exportCommand = defineCommand({
   async run(options, folder: string, given: string) {
     const path = checkedPath(given)
     using interruption = new Interruption()
-    const { exportFolder } = await import('../../node/export/export-folder.ts')
+    const { exportFolder } = await import('../../files/node/export/export-folder.ts')
     await using system = await joinOrCreate(options)
     await using _exported = await exportFolder(system, folder, path)
     note(`${folder} is exported at ${path}, read-only. Ctrl-C ends it.`)

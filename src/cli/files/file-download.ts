@@ -23,7 +23,7 @@ import {
 import { basename, dirname } from 'node:path'
 import { isProtected, protectedError } from '../../admin/protected-files.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Files, FileStat } from '../../services/files/interface.ts'
+import type { Files, FileStat } from '../../files/storage/interface.ts'
 import { forceHint } from '../shell/forcing.ts'
 import { isSystemError, wrongKind } from '../shell/print-failure.ts'
 import { pathWithin } from '../../admin/path-text.ts'

@@ -10,7 +10,7 @@ import { lstat, readdir, realpath, stat } from 'node:fs/promises'
 import process from 'node:process'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { pathWithin } from '../../admin/path-text.ts'
-import { isStateFolder, leadsIntoState } from '../../node/local/own-state.ts'
+import { isStateFolder, leadsIntoState } from '../../core/node/local/own-state.ts'
 import { folderRefused, wrongKind } from '../shell/print-failure.ts'
 import type { Source } from './file-transfer.ts'
 

@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url'
 import { usageError } from '../../admin/errors.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
-import { defaultMountPoint, mountPointOf } from '../../node/local/host-settings.ts'
-import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../node/local/state-folder.ts'
-import type { Mount, MountView } from '../../node/mount/mount.ts'
+import { defaultMountPoint, mountPointOf } from '../../core/node/local/host-settings.ts'
+import { engineAddressOf, locationOf, stateFolderOf, variablesFor } from '../../core/node/local/state-folder.ts'
+import type { Mount, MountView } from '../../files/node/mount/mount.ts'
 import { pastShells } from '../../os/past-shells.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
@@ -40,7 +40,7 @@ export const mountCommand = defineCommand({
   ],
   async run(options, folder: string) {
     await announceSystem(options)
-    const { Mount } = await import('../../node/mount/mount.ts')
+    const { Mount } = await import('../../files/node/mount/mount.ts')
     const root = await chosenRoot(options, options.root)
     using interruption = new Interruption()
     const interrupted = once(interruption.signal, 'abort')
@@ -76,11 +76,11 @@ export const shellCommand = defineCommand({
     if (options.root === '-' && options.run === undefined)
       throw usageError('The shell reads its commands from stdin, so give the root as env:NAME, or add -c.')
     await announceSystem(options)
-    const { Mount } = await import('../../node/mount/mount.ts')
+    const { Mount } = await import('../../files/node/mount/mount.ts')
     await rememberHostSettings(options)
     const root = await chosenRoot(options, options.root)
     const home = options.myHome ? await (await import('./own-home.ts')).prepareOwnHome(options) : undefined
-    const { checkedMountPoint } = await import('../../node/mount/mount-points.ts')
+    const { checkedMountPoint } = await import('../../files/node/mount/mount-points.ts')
     const mountPoint = await checkedMountPoint(mountPointOf(stateFolderOf(options)))
     await using mount = await Mount.private({ ...locationOf(options), ...root, onFailure: note }, mountPoint)
     void mount.ended.then((wasAsked) => {
@@ -118,8 +118,8 @@ export const shellCommand = defineCommand({
 
 /** The default mount point and the user's path in /tmp lead to the files too, since stored files may contain them. */
 async function viewOfShell(mount: Mount, stateFolder: string): Promise<MountView> {
-  const { linkOwnPaths } = await import('../../node/mount/default-path.ts')
-  const { viewOf } = await import('../../node/mount/view-paths.ts')
+  const { linkOwnPaths } = await import('../../files/node/mount/default-path.ts')
+  const { viewOf } = await import('../../files/node/mount/view-paths.ts')
   const { folder } = mount
   const usual = [defaultMountPoint()].filter((each) => !`${each}/`.startsWith(`${folder}/`))
   const wanted = { mountPoint: folder, otherMountPoints: [...usual, ...linkOwnPaths(folder)] }
@@ -129,7 +129,7 @@ async function viewOfShell(mount: Mount, stateFolder: string): Promise<MountView
 /** A mount of the whole root at the chosen mount point is where stored paths should lead. */
 async function linkDefaultPaths(mount: Mount, stateFolder: string): Promise<void> {
   if (mount.folder !== mountPointOf(stateFolder)) return
-  const { linkOwnPaths } = await import('../../node/mount/default-path.ts')
+  const { linkOwnPaths } = await import('../../files/node/mount/default-path.ts')
   for (const path of linkOwnPaths(mount.folder)) mount.keepLink(path, mount.folder)
 }
 

@@ -2,11 +2,11 @@
 import { usageError } from '../../admin/errors.ts'
 import { isCardumenError, restated } from '../../base/cardumen-error.ts'
 import type { ErrorCode } from '../../base/error-codes.ts'
-import { homesOf } from '../../node/local/host-settings.ts'
-import { isHostFolder, stateFolderOf } from '../../node/local/state-folder.ts'
-import type { MountOptions } from '../../node/mount/mount.ts'
-import { rootDigestOf } from '../../node/working-folders/find-in-mount.ts'
-import { capabilitiesText, capabilitiesVariable } from '../../services/naming/environment.ts'
+import { homesOf } from '../../core/node/local/host-settings.ts'
+import { isHostFolder, stateFolderOf } from '../../core/node/local/state-folder.ts'
+import type { MountOptions } from '../../files/node/mount/mount.ts'
+import { rootDigestOf } from '../../compute/node/working-folders/find-in-mount.ts'
+import { capabilitiesText, capabilitiesVariable } from '../../core/naming/environment.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { joinAs, joinExisting } from '../shell/joined.ts'
 import { capabilitiesOf, firstOf, isSecret } from '../shell/target.ts'
@@ -41,7 +41,7 @@ export async function chosenRoot(options: StandardOptions, given: string | undef
 async function personsRoot(options: StandardOptions): Promise<MountOptions> {
   const stateFolder = stateFolderOf(options)
   if (!isHostFolder(stateFolder) && homesOf(stateFolder)?.sharedPath === undefined) return {}
-  const { homeViewOf } = await import('../../services/naming/directory/client.ts')
+  const { homeViewOf } = await import('../../core/naming/directory/client.ts')
   await using system = await joinAs(options)
   if (options.everyone !== true && homeViewOf(system.directory.capability).length === 0) return {}
   return { env: { [capabilitiesVariable]: capabilitiesText(system.environment) } }

@@ -4,7 +4,7 @@
  * Unlike `files.walk`, it goes on after a folder that cannot be listed, and says what it leaves out.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { Files, FileStat, Stat } from '../../services/files/interface.ts'
+import type { Files, FileStat, Stat } from '../../files/storage/interface.ts'
 import { pathWithin } from '../../admin/path-text.ts'
 import { followLinks } from '../../admin/symbolic-links.ts'
 import { folderRefused, wrongKind } from '../shell/print-failure.ts'

@@ -12,12 +12,12 @@ import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { attempt, messageOf } from '../../base/thrown.ts'
-import { localHostOf } from '../../node/daemons/local-host.ts'
-import { type DaemonInfo, plannedDaemons } from '../../node/daemons/up.ts'
-import { agentName, runningDaemons, unreadyDaemons } from '../../node/local/daemon-records.ts'
-import { memberEnvironmentOf } from '../../node/local/member-environment.ts'
-import { locationAt, type SystemLocation } from '../../node/local/state-folder.ts'
-import { until } from '../../node/local/until.ts'
+import { localHostOf } from '../../system/node/daemons/local-host.ts'
+import { type DaemonInfo, plannedDaemons } from '../../system/node/daemons/up.ts'
+import { agentName, runningDaemons, unreadyDaemons } from '../../core/node/local/daemon-records.ts'
+import { memberEnvironmentOf } from '../../core/node/local/member-environment.ts'
+import { locationAt, type SystemLocation } from '../../core/node/local/state-folder.ts'
+import { until } from '../../core/node/local/until.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import {
   earlierStart,
@@ -29,7 +29,7 @@ import {
   withEarlier,
 } from '../shell/earlier-start.ts'
 import { memberSettingsOf } from '../shell/member-settings.ts'
-import { hostVariablesOf, readRemembered } from '../../node/local/remembered-system.ts'
+import { hostVariablesOf, readRemembered } from '../../core/node/local/remembered-system.ts'
 import { type DaemonOptions, startDaemons } from '../shell/start-daemons.ts'
 import { note } from '../shell/terminal.ts'
 

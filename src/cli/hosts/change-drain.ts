@@ -1,7 +1,7 @@
 /**
  * The work of `cardumen drain`, and of `host serve` when it stops: marks a host as drained or removes that mark, and
  * reports the work that is still there. The keeper and the host's daemons act on the mark by themselves
- * (`src/node/daemons/draining.ts`).
+ * (`src/system/node/daemons/draining.ts`).
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { daemonsOn, refusalOfDrain, servicesOn } from '../../admin/host-drain.ts'
@@ -9,17 +9,17 @@ import { membersOf } from '../../admin/shown-members.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { agentName, runningDaemons } from '../../node/local/daemon-records.ts'
-import { log } from '../../node/daemons/daemon-log.ts'
-import { until } from '../../node/local/until.ts'
-import { type LocalHost, localHostOf } from '../../node/daemons/local-host.ts'
-import { supervisorAt } from '../../services/detached/interface.ts'
-import { hostReports, unknownHost } from '../../node/hosts/host-rows.ts'
-import { stateFolderOf } from '../../node/local/state-folder.ts'
-import { drainedKeyOf, keepsPrograms, markDrained } from '../../services/members/drained-hosts.ts'
-import { evacuate, onlyCopiesOn, type Stranded } from '../../services/files/client.ts'
-import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
-import type { System } from '../../services/system.ts'
+import { agentName, runningDaemons } from '../../core/node/local/daemon-records.ts'
+import { log } from '../../system/node/daemons/daemon-log.ts'
+import { until } from '../../core/node/local/until.ts'
+import { type LocalHost, localHostOf } from '../../system/node/daemons/local-host.ts'
+import { supervisorAt } from '../../compute/detached/interface.ts'
+import { hostReports, unknownHost } from '../../core/node/hosts/host-rows.ts'
+import { stateFolderOf } from '../../core/node/local/state-folder.ts'
+import { drainedKeyOf, keepsPrograms, markDrained } from '../../core/members/drained-hosts.ts'
+import { evacuate, onlyCopiesOn, type Stranded } from '../../files/storage/client.ts'
+import { MemberService, memberServiceName } from '../../core/members/status/interface.ts'
+import type { System } from '../../system/system.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import { joinAs } from '../shell/joined.ts'
 import { note, print } from '../shell/terminal.ts'

@@ -1,8 +1,8 @@
-/** `cardumen etcd-config`, `init` and `join`: from one machine to several. `src/node/hosts/` does the work. */
+/** `cardumen etcd-config`, `init` and `join`: from one machine to several. `src/core/node/hosts/` does the work. */
 import process from 'node:process'
 import { usageError } from '../../admin/errors.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
-import { enrolmentFolderOf, isEnrolled } from '../../node/local/state-folder.ts'
+import { enrolmentFolderOf, isEnrolled } from '../../core/node/local/state-folder.ts'
 import { argument, defineCommand, jsonOption, option } from '../shell/command.ts'
 import { atBootOption, engineCaOption, globalOption, hostOptions, passwordOption, startHost } from './host-options.ts'
 import { note, print } from '../shell/terminal.ts'
@@ -29,7 +29,7 @@ export const etcdConfigCommand = defineCommand({
     ['cardumen etcd-config a b d --existing', 'd replaces c'],
   ],
   async run(options, nodes: string[]) {
-    const { writeEtcdConfig } = await import('../../node/hosts/etcd-config.ts')
+    const { writeEtcdConfig } = await import('../../core/node/hosts/etcd-config.ts')
     const config = writeEtcdConfig({ ...options, nodes, stateFolder: enrolmentFolderOf(options) })
     if (options.json === true) return print(JSON.stringify(config))
     for (const { folder, peerUrl } of config.nodes) print(`${folder}  ${peerUrl}`)
@@ -61,7 +61,7 @@ export const initCommand = defineCommand({
     ['cardumen init --engine etcd://db/shop --engine-ca ca.pem --password-file pw', 'in an etcd that you already have'],
   ],
   async run(options) {
-    const { initSystem } = await import('../../node/hosts/init.ts')
+    const { initSystem } = await import('../../core/node/hosts/init.ts')
     const folder = enrolmentFolderOf(options)
     const isRepeated = isEnrolled(folder)
     await waitingFor('etcd', initSystem({ ...options, folder }))
@@ -95,8 +95,8 @@ export const joinCommand = defineCommand({
       if (words.length > 1) throw usageError('Give only the URL. The name of this host goes after --name.')
       return await (await import('./postgres-joining.ts')).joinPostgres(text, options)
     }
-    const token = (await import('../../node/hosts/token.ts')).parseToken(text)
-    const { enrol } = await import('../../node/hosts/enrolment.ts')
+    const token = (await import('../../core/node/hosts/token.ts')).parseToken(text)
+    const { enrol } = await import('../../core/node/hosts/enrolment.ts')
     const folder = enrolmentFolderOf(options)
     const isRepeated = isEnrolled(folder)
     await waitingFor(`one of ${token.agents.join(', ')}`, enrol(folder, token, options))

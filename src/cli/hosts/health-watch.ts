@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { EtcdInspector } from '../../engines/etcd/etcd-inspector.ts'
-import { agentName } from '../../node/local/daemon-records.ts'
-import { log } from '../../node/daemons/daemon-log.ts'
-import { enrolledHost, type HostFile } from '../../node/hosts/host-file.ts'
+import { agentName } from '../../core/node/local/daemon-records.ts'
+import { log } from '../../system/node/daemons/daemon-log.ts'
+import { enrolledHost, type HostFile } from '../../core/node/hosts/host-file.ts'
 import { addressProblems, etcdProblems, full, type HostProblem, problemText } from '../../admin/host-health.ts'
 
 const lookEveryMs = 2_000

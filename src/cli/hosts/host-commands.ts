@@ -1,11 +1,11 @@
-/** `cardumen token`, `host` and `drain`: admit, list, empty and remove hosts. `src/node/hosts/` and `change-drain.ts` do the work. */
+/** `cardumen token`, `host` and `drain`: admit, list, empty and remove hosts. `src/core/node/hosts/` and `change-drain.ts` do the work. */
 import { usageError } from '../../admin/errors.ts'
 import { isCardumenError, restated } from '../../base/cardumen-error.ts'
-import type { LocalHost } from '../../node/daemons/local-host.ts'
-import type { Administration, TokenReport } from '../../node/hosts/administration.ts'
-import type { HostReport } from '../../node/hosts/host-rows.ts'
-import type { PasswordOptions } from '../../node/hosts/root-access.ts'
-import { isHostFolder, isPostgresFolder, stateFolderOf } from '../../node/local/state-folder.ts'
+import type { LocalHost } from '../../system/node/daemons/local-host.ts'
+import type { Administration, TokenReport } from '../../core/node/hosts/administration.ts'
+import type { HostReport } from '../../core/node/hosts/host-rows.ts'
+import type { PasswordOptions } from '../../core/node/hosts/root-access.ts'
+import { isHostFolder, isPostgresFolder, stateFolderOf } from '../../core/node/local/state-folder.ts'
 import {
   argument,
   type CommandDefinition,
@@ -117,8 +117,8 @@ const listHosts = defineCommand({
   async run(options) {
     await localHost(options)
     await using engine = await openExisting(options)
-    const { hostReports } = await import('../../node/hosts/host-rows.ts')
-    const { readDeadHosts } = await import('../../services/members/metrics/inspect.ts')
+    const { hostReports } = await import('../../core/node/hosts/host-rows.ts')
+    const { readDeadHosts } = await import('../../core/members/metrics/inspect.ts')
     const hosts = await hostReports(engine, undefined, await readDeadHosts(engine))
     print(options.json === true ? JSON.stringify(hosts) : tableOf(hostColumns, hosts))
   },
@@ -136,7 +136,7 @@ const expelHost = defineCommand({
   ],
   examples: [['cardumen host expel c', 'c needs a new token to return']],
   async run(options, name: string) {
-    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
     if (enrolledHost(stateFolderOf(options)).name === name)
       throw usageError(`"${name}" is this host.`, 'To remove it: cardumen host leave')
     await using administration = await administer(options)
@@ -149,8 +149,8 @@ const expelHost = defineCommand({
 /** With `force`, a host is expelled even if this command cannot join, as when the engine is full. */
 async function prepareExpulsion(host: string, options: StandardOptions & { readonly force?: boolean }): Promise<void> {
   const { refuseOnlyCopies } = await import('./only-copies.ts')
-  const { hostReports } = await import('../../node/hosts/host-rows.ts')
-  const { auditStoppedPrograms } = await import('../../node/daemons/stopped-programs.ts')
+  const { hostReports } = await import('../../core/node/hosts/host-rows.ts')
+  const { auditStoppedPrograms } = await import('../../system/node/daemons/stopped-programs.ts')
   try {
     await using system = await joinExisting(options)
     const isKnown = (await hostReports(system.internals.member.engine)).some(({ name }) => name === host)
@@ -184,7 +184,7 @@ const leaveHost = defineCommand({
       await (await import('./only-copies.ts')).refuseOwnOnlyCopies(options)
     const name = isPostgresFolder(folder)
       ? await (await import('./postgres-joining.ts')).leavePostgres(folder)
-      : await (await import('../../node/operations/leave.ts')).leave(folder, options)
+      : await (await import('../../system/node/operations/leave.ts')).leave(folder, options)
     await (await import('./boot-service.ts')).removeBootService(folder)
     print(`The host "${name}" has left.`)
   },
@@ -217,7 +217,7 @@ const hostReady = defineCommand({
   examples: [['cardumen host ready', 'the health check of a container']],
   exitCodes: '0 ready, 1 not ready.',
   async run(options) {
-    const { agentName, runningDaemons, unreadyDaemons } = await import('../../node/local/daemon-records.ts')
+    const { agentName, runningDaemons, unreadyDaemons } = await import('../../core/node/local/daemon-records.ts')
     const folder = stateFolderOf(options)
     const { name, hasAgent } = await localHost(options)
     const running = runningDaemons(folder).map((each) => each.name)
@@ -246,11 +246,11 @@ const changeEngine = defineCommand({
     ['cardumen host engine etcd://a:2379,b:2379,d:2379/shop', 'd has replaced c'],
   ],
   async run(options, given: string | undefined) {
-    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
     const folder = stateFolderOf(options)
     const address = given ?? enrolledHost(folder).engine.address
     if (given !== undefined || options.engineCa !== undefined)
-      await (await import('../../node/hosts/enrolment.ts')).changeEngine(folder, address, options.engineCa)
+      await (await import('../../core/node/hosts/enrolment.ts')).changeEngine(folder, address, options.engineCa)
     print(address)
   },
 })
@@ -270,10 +270,10 @@ const changeAddress = defineCommand({
   ],
   async run(options, given: string | undefined) {
     if (given !== undefined && options.detect) throw usageError('Give either an address or --detect, not both.')
-    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
     const folder = stateFolderOf(options)
     if (given !== undefined || options.detect) {
-      const isTold = await (await import('../../node/hosts/enrolment.ts')).changeAddress(folder, given)
+      const isTold = await (await import('../../core/node/hosts/enrolment.ts')).changeAddress(folder, given)
       if (!isTold) note('etcd cannot be written now. The other hosts learn the address when the agent reaches it.')
       await adviseOnAddress(folder, { address: given })
     }
@@ -294,11 +294,11 @@ export const hostCommand: CommandDefinition = {
 }
 
 async function localHost(options: StandardOptions): Promise<LocalHost> {
-  return await (await import('../../node/daemons/local-host.ts')).localHostOf(stateFolderOf(options))
+  return await (await import('../../system/node/daemons/local-host.ts')).localHostOf(stateFolderOf(options))
 }
 
 async function administer(options: AdminOptions): Promise<Administration> {
-  const { Administration } = await import('../../node/hosts/administration.ts')
+  const { Administration } = await import('../../core/node/hosts/administration.ts')
   return await Administration.open(stateFolderOf(options), options)
 }
 

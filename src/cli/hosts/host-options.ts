@@ -3,11 +3,11 @@ import { existsSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { visible } from '../../base/safe-text.ts'
-import type { DaemonInfo } from '../../node/daemons/up.ts'
-import type { PortRange } from '../../node/hosts/host-file.ts'
-import type { HostLocationOptions } from '../../node/hosts/host-location.ts'
-import { parsePortRange } from '../../node/hosts/listen-on-host.ts'
-import { locationAt, type SystemLocation } from '../../node/local/state-folder.ts'
+import type { DaemonInfo } from '../../system/node/daemons/up.ts'
+import type { PortRange } from '../../core/node/hosts/host-file.ts'
+import type { HostLocationOptions } from '../../core/node/hosts/host-location.ts'
+import { parsePortRange } from '../../core/node/hosts/listen-on-host.ts'
+import { locationAt, type SystemLocation } from '../../core/node/local/state-folder.ts'
 import { rememberCapacity } from '../shell/amounts.ts'
 import { option, type OptionsOf } from '../shell/command.ts'
 import { checkHomes, reviewsOf } from '../shell/host-reviews.ts'
@@ -46,7 +46,7 @@ export const passwordOption = option(
 
 /** Starts the agent and the daemons of a folder that was just enrolled, and prints the result. */
 export async function startHost(folder: string, options: HostOptions, isRepeated: boolean): Promise<void> {
-  const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+  const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
   const { name, site, address, engine } = enrolledHost(folder)
   if (options.json !== true) print(`This machine is the host "${name}" at ${address}, enrolled in ${folder}.`)
   await adviseNewHost(folder, options)
@@ -66,7 +66,7 @@ export async function startMembers(
   { isRepeated, hasChanged = false }: { readonly isRepeated: boolean; readonly hasChanged?: boolean },
 ): Promise<readonly DaemonInfo[] | undefined> {
   const starts = await import('../shell/earlier-start.ts')
-  const { runningDaemons } = await import('../../node/local/daemon-records.ts')
+  const { runningDaemons } = await import('../../core/node/local/daemon-records.ts')
   // This comes first, since a command that is refused below is repeated with another setting.
   if (!isRepeated) starts.rememberStartsMembers(folder, given.start)
   const before = starts.rememberedSettings(folder)
@@ -105,15 +105,15 @@ async function adviseOnHomes(options: HostOptions & SystemLocation): Promise<voi
 
 /** Points out an address that is probably wrong, and a root password that may exist nowhere else. */
 export async function adviseNewHost(folder: string, options: HostLocationOptions): Promise<void> {
-  const { passwordPath } = await import('../../node/hosts/root-access.ts')
+  const { passwordPath } = await import('../../core/node/hosts/root-access.ts')
   await adviseOnAddress(folder, options)
   if (existsSync(passwordPath(folder)))
     note(`Keep a copy of ${passwordPath(folder)} elsewhere: without this password, no host can be added or expelled.`)
 }
 
 export async function adviseOnAddress(folder: string, options: HostLocationOptions): Promise<void> {
-  const { enrolledHost } = await import('../../node/hosts/host-file.ts')
-  const { isForeignAddress, isLoopbackAddress } = await import('../../node/hosts/host-location.ts')
+  const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
+  const { isForeignAddress, isLoopbackAddress } = await import('../../core/node/hosts/host-location.ts')
   const { address } = enrolledHost(folder)
   const warn = (text: string): void => note(styledError('yellow', text))
   if (options.address === undefined && isLoopbackAddress(address))

@@ -1,7 +1,7 @@
-/** `cardumen lend`: prints what `src/node/lending/` does. */
+/** `cardumen lend`: prints what `src/system/node/lending/` does. */
 import { duration } from '../../admin/units.ts'
-import { lend } from '../../node/lending/lend.ts'
-import { locationOf, stateFolderOf } from '../../node/local/state-folder.ts'
+import { lend } from '../../system/node/lending/lend.ts'
+import { locationOf, stateFolderOf } from '../../core/node/local/state-folder.ts'
 import { defineCommand, option, timeOption } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { rememberCapacity } from '../shell/amounts.ts'

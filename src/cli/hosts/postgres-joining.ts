@@ -10,13 +10,13 @@ import { visible } from '../../base/safe-text.ts'
 import { attempt } from '../../base/thrown.ts'
 import { parsePostgresAddress } from '../../engines/postgres/connection/postgres-address.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { down } from '../../node/daemons/down.ts'
-import { neighboursOf, refuseTakenNames } from '../../node/daemons/other-hosts.ts'
-import { hostIdentityOf } from '../../node/hosts/host-identity.ts'
-import { checkHostLocation } from '../../node/hosts/host-location.ts'
-import { pooledMarkPath, renewalPath } from '../../node/hosts/pooler-location.ts'
-import { runningDaemons } from '../../node/local/daemon-records.ts'
-import { writePrivateFile } from '../../node/local/private-file.ts'
+import { down } from '../../system/node/daemons/down.ts'
+import { neighboursOf, refuseTakenNames } from '../../system/node/daemons/other-hosts.ts'
+import { hostIdentityOf } from '../../core/node/hosts/host-identity.ts'
+import { checkHostLocation } from '../../core/node/hosts/host-location.ts'
+import { pooledMarkPath, renewalPath } from '../../core/node/hosts/pooler-location.ts'
+import { runningDaemons } from '../../core/node/local/daemon-records.ts'
+import { writePrivateFile } from '../../core/node/local/private-file.ts'
 import {
   defaultSystem,
   engineVariable,
@@ -28,7 +28,7 @@ import {
   locationAt,
   needsNoEnrolment,
   stateFolderOf,
-} from '../../node/local/state-folder.ts'
+} from '../../core/node/local/state-folder.ts'
 import { userName } from '../../os/user-name.ts'
 import { asksForMembers, startsMembers } from '../shell/earlier-start.ts'
 import { joinAs } from '../shell/joined.ts'
@@ -37,7 +37,7 @@ import {
   readRemembered,
   rememberedPath,
   type RememberedSystem,
-} from '../../node/local/remembered-system.ts'
+} from '../../core/node/local/remembered-system.ts'
 import { tellDaemons } from '../shell/start-daemons.ts'
 import { note, print } from '../shell/terminal.ts'
 import { type HostOptions, startMembers } from './host-options.ts'

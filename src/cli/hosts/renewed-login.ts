@@ -7,9 +7,9 @@ import { parsePostgresAddress } from '../../engines/postgres/connection/postgres
 import { readRenewal, type Renewal } from '../../engines/postgres/connection/postgres-credentials.ts'
 import { Database } from '../../engines/postgres/connection/database.ts'
 import { parametersOf } from '../../engines/postgres/connection/url-parameters.ts'
-import { renewalPath } from '../../node/hosts/pooler-location.ts'
-import { runningDaemons } from '../../node/local/daemon-records.ts'
-import { writePrivateFile } from '../../node/local/private-file.ts'
+import { renewalPath } from '../../core/node/hosts/pooler-location.ts'
+import { runningDaemons } from '../../core/node/local/daemon-records.ts'
+import { writePrivateFile } from '../../core/node/local/private-file.ts'
 
 /** Enough for a daemon that outlives ten years of daily renewals. */
 const replacedLoginsMax = 4_096

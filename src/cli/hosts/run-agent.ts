@@ -4,12 +4,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { timerMsMax } from '../../kernel/sleep.ts'
-import { keepRunning } from '../../node/daemons/keep-running.ts'
-import { log } from '../../node/daemons/daemon-log.ts'
-import { openEngine } from '../../node/joining/open-engine.ts'
-import { agentName, type DaemonState, setDaemonState, writeDaemonRecord } from '../../node/local/daemon-records.ts'
-import { isPostgresFolder } from '../../node/local/state-folder.ts'
-import { type AgentEvents, serveAgent } from '../../node/operations/host-agent.ts'
+import { keepRunning } from '../../system/node/daemons/keep-running.ts'
+import { log } from '../../system/node/daemons/daemon-log.ts'
+import { openEngine } from '../../system/node/joining/open-engine.ts'
+import { agentName, type DaemonState, setDaemonState, writeDaemonRecord } from '../../core/node/local/daemon-records.ts'
+import { isPostgresFolder } from '../../core/node/local/state-folder.ts'
+import { type AgentEvents, serveAgent } from '../../system/node/operations/host-agent.ts'
 import { settleSoon } from '../shell/settle.ts'
 import { watchHealth } from './health-watch.ts'
 

@@ -12,13 +12,13 @@ import { messageBytesMax } from '../../base/frames/cells.ts'
 import { isName } from '../../base/name.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { type CallOptions, defineService, type Service } from '../../kernel/service.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { argument, defineCommand, option, timeOption } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinServed } from '../shell/joined.ts'
 import { jsonOperand } from '../shell/json-operand.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { clientTargetOf, targetHelp } from '../shell/target.ts'
 import { printUnredacted } from '../shell/terminal.ts'
 
@@ -83,7 +83,7 @@ async function durableServiceOf(
 ): Promise<Service | undefined> {
   if (typeof target === 'string' && isName(target)) return undefined
   const capability = typeof target === 'string' ? (await system.directory.lookup(target, options)).capability : target
-  const { serviceOf } = await import('../../services/durable/objects/inspect.ts')
+  const { serviceOf } = await import('../../work/objects/inspect.ts')
   const service = await serviceOf(system.internals, capability, options).catch(recoverWith(undefined, 'wrong-kind'))
   if (service === undefined || operation in service.operations) return service
   const known = Object.keys(service.operations).join(', ')

@@ -6,7 +6,7 @@
 import { InvalidArgumentError } from 'commander'
 import { usageError } from '../../admin/errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { expiryArgument, restrictionOf, revokeChild, revokeEach, revokeRow } from '../../admin/capability-changes.ts'
 import { type CapabilityFacts, factsOf } from '../../admin/capability-facts.ts'
 import { argument, type CommandDefinition, defineCommand, option } from '../shell/command.ts'

@@ -2,8 +2,8 @@
 import { membersOf } from '../../admin/shown-members.ts'
 import { isDaemon } from '../../kernel/member-role.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
-import { rootObject } from '../../services/naming/directory/interface.ts'
-import type { System } from '../../services/system.ts'
+import { rootObject } from '../../core/naming/directory/interface.ts'
+import type { System } from '../../system/system.ts'
 
 const namedMax = 10
 

@@ -25,8 +25,8 @@ export const forwardCommand = defineCommand({
   examples: [['cardumen forward 15432 /networks/office db', 'then: psql -h 127.0.0.1 -p 15432']],
   async run(options, port: number, target: string, destination: string) {
     using interruption = new Interruption()
-    const { openNetwork } = await import('../../node/network/networks.ts')
-    const { cut } = await import('../../node/network/destinations.ts')
+    const { openNetwork } = await import('../../compute/node/network/networks.ts')
+    const { cut } = await import('../../compute/node/network/destinations.ts')
     await using system = await joinExisting(options)
     const network = await openNetwork(system, await clientTargetOf(system, target))
     // A capability may allow connecting without listing.

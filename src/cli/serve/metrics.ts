@@ -33,7 +33,7 @@ async function printOnce(options: Options): Promise<void> {
   const { metricsTextOf } = await import('../../console/metrics/open-metrics.ts')
   const { readSystemFacts } = await import('../../console/metrics/system-families.ts')
   const { Surveyor } = await import('../../admin/problems/problem-survey.ts')
-  const { Readings } = await import('../../services/members/metrics/inspect.ts')
+  const { Readings } = await import('../../core/members/metrics/inspect.ts')
   await using system = await joinExisting(options)
   const readings = await new Readings(system.internals.member, { isRecorded: false }).all()
   const members = readings.map(({ entry, values }) => ({ name: entry.id, host: entry.host, ...values }))

@@ -1,8 +1,8 @@
 /** Cores, memory and counted resources on the command line, as a host offers them and as a program needs them. */
 import process from 'node:process'
 import { InvalidArgumentError } from 'commander'
-import { stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
-import type { Amounts } from '../../services/pool/client.ts'
+import { stateFolderOf, type SystemLocation } from '../../core/node/local/state-folder.ts'
+import type { Amounts } from '../../compute/pool/client.ts'
 import { option, wholeNumber } from './command.ts'
 import { note } from './terminal.ts'
 
@@ -25,7 +25,7 @@ export async function rememberCapacity(options: AmountOptions & SystemLocation):
   const amounts = amountsOf(options)
   const gpus = process.env['CUDA_VISIBLE_DEVICES']
   if (Object.keys(amounts).length === 0 && gpus === undefined) return
-  const { capacityOf, declareCapacity } = await import('../../node/detached/pool/host-capacity.ts')
+  const { capacityOf, declareCapacity } = await import('../../compute/node/detached/pool/host-capacity.ts')
   const folder = stateFolderOf(options)
   declareCapacity(folder, amounts, gpus)
   const { gpu } = capacityOf(folder)

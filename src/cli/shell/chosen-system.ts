@@ -17,8 +17,8 @@ import {
   projectFolder,
   stateFolderOf,
   type SystemLocation,
-} from '../../node/local/state-folder.ts'
-import { workspaceRootOf } from '../../node/local/workspaces.ts'
+} from '../../core/node/local/state-folder.ts'
+import { workspaceRootOf } from '../../core/node/local/workspaces.ts'
 import { readEnvFiles } from '../../os/env-files.ts'
 import { currentFolder } from '../../os/working-folder.ts'
 import { note } from './terminal.ts'
@@ -75,7 +75,7 @@ async function systemAt(location: SystemLocation): Promise<NamedSystem> {
   const folder = stateFolderOf(location)
   let address = engineAddressOf(location)
   if (address === undefined && isEnrolled(folder))
-    address = (await import('../../node/hosts/host-file.ts')).enrolledHost(folder).engine.address
+    address = (await import('../../core/node/hosts/host-file.ts')).enrolledHost(folder).engine.address
   return address === undefined ? systemInFolder(folder) : await systemOnServer(address)
 }
 

@@ -1,10 +1,10 @@
 /** Some settings delete history in every folder below them. Where other people have homes, they need `--everyone`. */
 import { usageError } from '../../admin/errors.ts'
 import { recoverWith } from '../../base/cardumen-error.ts'
-import { readGraceMs } from '../../services/contents/interface.ts'
-import { fileNameOf, fileNamesIn } from '../../services/files/inspect.ts'
-import { homeViewOf, readRoot } from '../../services/naming/directory/client.ts'
-import type { System } from '../../services/system.ts'
+import { readGraceMs } from '../../core/contents/interface.ts'
+import { fileNameOf, fileNamesIn } from '../../files/storage/inspect.ts'
+import { homeViewOf, readRoot } from '../../core/naming/directory/client.ts'
+import type { System } from '../../system/system.ts'
 
 /** @throws CardumenError `option-invalid`. */
 export async function checkGraceSparesColleagues(system: System, graceMs: number): Promise<void> {

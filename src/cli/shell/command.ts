@@ -7,7 +7,7 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import { usageError } from '../../admin/errors.ts'
 import { duration, parseDuration } from '../../admin/units.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 
 export type Example = readonly [line: string, meaning: string]
 

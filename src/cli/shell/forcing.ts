@@ -1,6 +1,6 @@
 /** The option with which a command changes files that are write-protected. */
 import type { ChangeGuard } from '../../http/dav/change-guard.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { option } from './command.ts'
 
 export const forceOption = option('-f, --force', 'also change files and folders that are write-protected')

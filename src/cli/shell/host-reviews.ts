@@ -3,14 +3,14 @@ import { posix } from 'node:path'
 import { ok, type Result, warn } from '../../admin/finding.ts'
 import { someOf } from '../../admin/units.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import { defaultHomesPath, defaultMountPoint, isJoined, localHomesName } from '../../node/local/host-settings.ts'
+import { defaultHomesPath, defaultMountPoint, isJoined, localHomesName } from '../../core/node/local/host-settings.ts'
 import { shellWord } from '../../os/command-word.ts'
 import { folderNameOf, personName } from '../../os/user-name.ts'
 import { detachedWork, type HostReview, type Inheritance } from '../../platform/processes.ts'
-import { Run } from '../../services/compute/interface.ts'
-import { runName } from '../../services/durable/module-code.ts'
-import { fileNameOf } from '../../services/files/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { Run } from '../../compute/interface.ts'
+import { runName } from '../../work/model/module-code.ts'
+import { fileNameOf } from '../../files/storage/inspect.ts'
+import type { System } from '../../system/system.ts'
 import { isDaemon } from '../../kernel/member-role.ts'
 
 const answerMsMax = 2_000
@@ -43,7 +43,7 @@ export async function reviewsOf(
 
 /** The path of this person's home in the system. Under another root than theirs, the hosts must agree on it. */
 export async function ownSharedHome(system: System): Promise<string | undefined> {
-  const [home] = (await import('../../services/naming/directory/client.ts')).homeViewOf(system.directory.capability)
+  const [home] = (await import('../../core/naming/directory/client.ts')).homeViewOf(system.directory.capability)
   if (home !== undefined) return posix.join('/', ...home.map(fileNameOf))
   const [homes, other] = new Set((await reviewsOf(system, {})).flatMap(({ sharedPath }) => sharedPath ?? []))
   if (homes === undefined || other !== undefined) return undefined
@@ -89,8 +89,8 @@ async function homesAdvice(system: System, reviews: readonly HostReview[]): Prom
 
 /** This person, those who run daemons, and the submitters of some stored programs. */
 async function peopleOf(system: System): Promise<string[]> {
-  const { personOf } = await import('../../services/detached/interface.ts')
-  const { findDetached } = await import('../../services/detached/inspect.ts')
+  const { personOf } = await import('../../compute/detached/interface.ts')
+  const { findDetached } = await import('../../compute/detached/inspect.ts')
   const people = new Set([personName(), ...system.members().flatMap((entry) => (isDaemon(entry) ? entry.user : []))])
   let count = 0
   for await (const { key, parent } of system.runs.list({ tag: detachedWork })) {

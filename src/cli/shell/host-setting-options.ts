@@ -13,9 +13,9 @@ import {
   hostSetting,
   mountPointOf,
   storeHostSetting,
-} from '../../node/local/host-settings.ts'
-import { systemFolderOf } from '../../node/local/mount-table.ts'
-import { stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
+} from '../../core/node/local/host-settings.ts'
+import { systemFolderOf } from '../../core/node/local/mount-table.ts'
+import { stateFolderOf, type SystemLocation } from '../../core/node/local/state-folder.ts'
 import { personVariable, userName } from '../../os/user-name.ts'
 import { leaseTtlMsMax } from '../../platform/engine.ts'
 import { personCharactersMax } from '../../platform/processes.ts'
@@ -81,8 +81,8 @@ function checkedPerson(text: string): string {
 export async function mountPointWarning(stateFolder: string): Promise<Result | undefined> {
   if (process.platform !== 'linux' || process.env['CARDUMEN_FUSE'] === 'no' || !existsSync('/dev/fuse'))
     return undefined
-  const { commonPathHint } = await import('../../node/mount/mount-points.ts')
-  const { isInTmp } = await import('../../node/mount/default-path.ts')
+  const { commonPathHint } = await import('../../files/node/mount/mount-points.ts')
+  const { isInTmp } = await import('../../files/node/mount/default-path.ts')
   const path = mountPointOf(stateFolder)
   if (!isInTmp(path)) return undefined
   const detail = `shells and programs have the shared files at ${path}, where a script that cleans up /tmp deletes them`
@@ -93,7 +93,7 @@ async function rememberFolders(
   stateFolder: string,
   given: { readonly mountPoint?: string; readonly multiUser?: string },
 ): Promise<void> {
-  const { checkedMountPoint } = await import('../../node/mount/mount-points.ts')
+  const { checkedMountPoint } = await import('../../files/node/mount/mount-points.ts')
   const earlier = hostSetting(stateFolder, 'mount-point')
   let mountPoint = earlier
   if (given.mountPoint !== undefined)
@@ -123,7 +123,7 @@ async function checkedHomes(given: string, mountPoint: string): Promise<string> 
     if (folder === mountPoint) throw new Error('It is the mount point itself.')
     if (folder.startsWith(`${mountPoint}/`)) {
       if (process.env['CARDUMEN_FUSE'] === 'no') throw new Error('Shared homes need FUSE, and CARDUMEN_FUSE is "no".')
-      await (await import('../../node/mount/mount.ts')).privateNamespaces()
+      await (await import('../../files/node/mount/mount.ts')).privateNamespaces()
       return folder
     }
     if (systemFolderOf(folder, { isReal: true }) !== undefined)
@@ -147,7 +147,7 @@ function realPathOf(path: string): string {
 async function rememberLease(stateFolder: string, ttlMs: number): Promise<void> {
   if (hostSetting(stateFolder, 'lease') === String(ttlMs)) return
   storeHostSetting(stateFolder, 'lease', String(ttlMs))
-  const { runningDaemons } = await import('../../node/local/daemon-records.ts')
+  const { runningDaemons } = await import('../../core/node/local/daemon-records.ts')
   if (runningDaemons(stateFolder).length > 0)
     note('Running members and mounts keep their lease. To change it now: cardumen down && cardumen up --as-before')
 }

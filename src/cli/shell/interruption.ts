@@ -5,7 +5,7 @@
 import { once } from 'node:events'
 import process from 'node:process'
 import { StopRequests } from '../../os/stop-requests.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { signalExitCode } from './exit-code.ts'
 
 const signalNames = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const

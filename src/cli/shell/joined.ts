@@ -8,8 +8,8 @@ import { membersOf } from '../../admin/shown-members.ts'
 import { commandOf } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { refuseNewBesideJoined } from '../../node/local/remembered-system.ts'
-import { refuseMisspeltVariables } from '../../node/local/system-choice.ts'
+import { refuseNewBesideJoined } from '../../core/node/local/remembered-system.ts'
+import { refuseMisspeltVariables } from '../../core/node/local/system-choice.ts'
 import {
   engineAddressOf,
   hasState,
@@ -17,11 +17,11 @@ import {
   isPostgresFolder,
   locationOf,
   stateFolderOf,
-} from '../../node/local/state-folder.ts'
-import type { RoleOptions } from '../../node/joining/join-options.ts'
+} from '../../core/node/local/state-folder.ts'
+import type { RoleOptions } from '../../system/node/joining/join-options.ts'
 import { personName } from '../../os/user-name.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { StandardOptions } from './command.ts'
 import { note } from './terminal.ts'
 
@@ -34,7 +34,7 @@ const commandsForEveryone: ReadonlySet<string> = new Set(['backup', 'restore', '
 /** @throws CardumenError `system-absent`, `state-unwritable`, and the errors of `join`. */
 export async function joinExisting(options: StandardOptions, signal?: AbortSignal): Promise<System> {
   existingFolderOf(options)
-  const { joinAsCommand } = await import('../../node/join.ts')
+  const { joinAsCommand } = await import('../../system/node/join.ts')
   const system = await joinAsCommand(options.command, {
     ...locationOf(options),
     create: false,
@@ -78,7 +78,7 @@ export function joinUnlessFull(options: StandardOptions): Promise<System | undef
 /** Opens the engine without joining. */
 export async function openExisting(options: StandardOptions): Promise<Engine> {
   const folder = existingFolderOf(options)
-  const { hostOf, openEngine } = await import('../../node/joining/open-engine.ts')
+  const { hostOf, openEngine } = await import('../../system/node/joining/open-engine.ts')
   return await openEngine(folder, await hostOf(folder), { ...locationOf(options), create: false })
 }
 
@@ -109,7 +109,7 @@ async function joinIf(options: StandardOptions, isRunning: (system: System) => b
 
 export async function joinAs(options: StandardOptions): Promise<System> {
   if (options.command !== 'up') await refuseNewBesideJoined(locationOf(options))
-  const { joinAsCommand } = await import('../../node/join.ts')
+  const { joinAsCommand } = await import('../../system/node/join.ts')
   return await afterJoining(
     await joinAsCommand(options.command, { ...locationOf(options), ...memberOptionsOf(options) }),
     options,

@@ -4,7 +4,7 @@ import { isCardumenError } from '../../base/cardumen-error.ts'
 import { oneLine, redacted } from '../../base/safe-text.ts'
 import { errorLineOf } from '../../base/error-details.ts'
 import { abridged } from '../../base/text.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 import { type Column, tableOf } from './table.ts'
 import { note, print } from './terminal.ts'
 

@@ -2,7 +2,7 @@
 import { flushCompileCache } from 'node:module'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { earlyCollection } from '../../node/local/early-collection.ts'
+import { earlyCollection } from '../../core/node/local/early-collection.ts'
 
 const settleMs = 1_000
 

@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs'
 import { byName } from '../../admin/shown-members.ts'
 import { visible } from '../../base/safe-text.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
-import { until } from '../../node/local/until.ts'
-import type { DaemonInfo } from '../../node/daemons/up.ts'
-import { locationOf, stateFolderOf, type SystemLocation } from '../../node/local/state-folder.ts'
+import { until } from '../../core/node/local/until.ts'
+import type { DaemonInfo } from '../../system/node/daemons/up.ts'
+import { locationOf, stateFolderOf, type SystemLocation } from '../../core/node/local/state-folder.ts'
 import { capacityOptions } from './amounts.ts'
 import { option, type OptionsOf, repeated, wholeNumber } from './command.ts'
 import { ProgressBar } from './progress-bar.ts'
@@ -49,8 +49,8 @@ export async function startDaemons(
   options: DaemonOptions & SystemLocation,
   { isAllOrNothing = false } = {},
 ): Promise<readonly DaemonInfo[]> {
-  const { membersDefault, observedUp } = await import('../../node/daemons/up.ts')
-  const { publishHomes } = await import('../../node/joining/persons-root.ts')
+  const { membersDefault, observedUp } = await import('../../system/node/daemons/up.ts')
+  const { publishHomes } = await import('../../system/node/joining/persons-root.ts')
   const members = options.members ?? membersDefault()
   const settings = await (await import('./member-settings.ts')).memberSettingsOf(options)
   using bar = new ProgressBar('starting', members)
@@ -98,7 +98,7 @@ async function stopAll(daemons: readonly ChildProcess[]): Promise<void> {
 /** A host that offers fewer cores than its machine has is taken to have its share. */
 async function warnOfSharedCores(folder: string, [neighbour]: readonly MemberEntry[]): Promise<void> {
   if (neighbour === undefined) return
-  const { cores = 0 } = (await import('../../node/detached/pool/host-capacity.ts')).capacityOf(folder)
+  const { cores = 0 } = (await import('../../compute/node/detached/pool/host-capacity.ts')).capacityOf(folder)
   if (cores < (await import('../../os/container.ts')).usableThreads()) return
   const text = `This machine is also the host "${neighbour.host}" of ${neighbour.user}, so the pool may count its cores twice.`
   note(styledError('yellow', `${visible(text)} Divide them with "cardumen up --cores N" on each.`))

@@ -16,11 +16,11 @@ import {
   rowPathOf,
   storedPathOf,
   unmarkedName,
-} from '../../services/files/inspect.ts'
-import { isName, nameLengthMax } from '../../services/naming/directory/interface.ts'
-import type { Files, FileStat } from '../../services/files/interface.ts'
-import { mayBeFile } from '../../services/naming/file-objects.ts'
-import type { System } from '../../services/system.ts'
+} from '../../files/storage/inspect.ts'
+import { isName, nameLengthMax } from '../../core/naming/directory/interface.ts'
+import type { Files, FileStat } from '../../files/storage/interface.ts'
+import { mayBeFile } from '../../core/naming/file-objects.ts'
+import type { System } from '../../system/system.ts'
 import { checkedPath, pathWithin } from '../../admin/path-text.ts'
 import type { Failures } from './print-failure.ts'
 

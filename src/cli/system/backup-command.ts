@@ -5,11 +5,11 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isPostgresAddress } from '../../engines/engine-address.ts'
 import type { CopyOptions } from '../../engines/engine-snapshot.ts'
 import type { BackedUp, Restored } from '../../engines/sqlite/state-backup.ts'
-import type { HostLocationOptions } from '../../node/hosts/host-location.ts'
-import type { PackingOptions } from '../../node/operations/backup-contents.ts'
-import type { RestoredWork } from '../../node/operations/restored-work.ts'
-import { engineAddressOf, hasState, isEnrolled, stateFolderOf } from '../../node/local/state-folder.ts'
-import { checkSqliteIsMeant } from '../../node/local/system-choice.ts'
+import type { HostLocationOptions } from '../../core/node/hosts/host-location.ts'
+import type { PackingOptions } from '../../system/node/operations/backup-contents.ts'
+import type { RestoredWork } from '../../system/node/operations/restored-work.ts'
+import { engineAddressOf, hasState, isEnrolled, stateFolderOf } from '../../core/node/local/state-folder.ts'
+import { checkSqliteIsMeant } from '../../core/node/local/system-choice.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { argument, defineCommand, jsonOption, option, type StandardOptions } from '../shell/command.ts'
 import { adviseNewHost, engineCaOption, passwordOption, hostLocationOptions } from '../hosts/host-options.ts'
@@ -17,7 +17,7 @@ import { Interruption } from '../shell/interruption.ts'
 import { ProgressBar } from '../shell/progress-bar.ts'
 import { note, print } from '../shell/terminal.ts'
 import { size, someOf } from '../../admin/units.ts'
-import { encryptionKeyOf } from '../../node/local/encryption-key.ts'
+import { encryptionKeyOf } from '../../core/node/local/encryption-key.ts'
 
 interface Options extends StandardOptions, HostLocationOptions {
   readonly engine?: string | undefined
@@ -104,14 +104,14 @@ export const restoreCommand = defineCommand({
     const restored = await withProgress(async (copying): Promise<RestoreResult> => {
       const all = { ...options, ...copying, folder, onNote: note, revives: options.engine !== undefined }
       if (isEtcd || engine !== undefined)
-        return (await import('../../node/operations/server-backup.ts')).restoreOnServer(file, engine, all)
-      const { restoreWithContents } = await import('../../node/operations/backup-contents.ts')
+        return (await import('../../system/node/operations/server-backup.ts')).restoreOnServer(file, engine, all)
+      const { restoreWithContents } = await import('../../system/node/operations/backup-contents.ts')
       const { restoreState } = await import('../../engines/sqlite/state-backup.ts')
       return restoreWithContents(file, folder, all, (restoring) => restoreState(file, folder, restoring))
     })
     await finishConversion(folder, engine)
     if (isEtcd) await adviseNewHost(folder, options)
-    const { haveOtherKeys } = await import('../../node/operations/rekey/restored-keys.ts')
+    const { haveOtherKeys } = await import('../../system/node/operations/rekey/restored-keys.ts')
     if (restored.replaced !== undefined && (await haveOtherKeys(file, restored.replaced)))
       note(`${file} has other keys than the state that it replaced. If they have leaked, run "cardumen rekey" now.`)
     const isWorkPaused = restored.workPausedIn !== undefined
@@ -163,7 +163,7 @@ export const migrateCommand = defineCommand({
     const target = to === 'sqlite' ? folderOf() : to
     await announceSystem({ ...options, engine: from ?? '' }, target)
     const folder = from === undefined ? existingFolder(folderOf()) : folderOf()
-    const { migrate } = await import('../../node/hosts/moving/migration.ts')
+    const { migrate } = await import('../../core/node/hosts/moving/migration.ts')
     const migrated = await withProgress((copying) =>
       migrate(to, {
         ...options,
@@ -188,7 +188,7 @@ async function backUp(
   options: StandardOptions & Pick<Options, 'engine' | 'moved'>,
   file: string,
 ): Promise<BackedUp & { readonly incomplete?: readonly string[] }> {
-  const { backUpWithContents } = await import('../../node/operations/backup-contents.ts')
+  const { backUpWithContents } = await import('../../system/node/operations/backup-contents.ts')
   return await withProgress((copying) =>
     backUpWithContents(options, copying, (completing) => backUpRows(options, file, completing)),
   )
@@ -196,7 +196,7 @@ async function backUp(
 
 /** Moves the runs that a copy has carried into the run store, so that the first member need not. That needs the key, if it has one. */
 async function finishConversion(folder: string, address: string | undefined): Promise<void> {
-  const { hostOf, openEngine } = await import('../../node/joining/open-engine.ts')
+  const { hostOf, openEngine } = await import('../../system/node/joining/open-engine.ts')
   const options = { engine: address ?? '', create: false, raisesFormat: false, hasBegunConversion: true, warn: note }
   try {
     await using engine = await openEngine(folder, await hostOf(folder), { ...options, keyUse: 'looks' })
@@ -238,15 +238,15 @@ async function backUpRows(options: Options, file: string, copying: PackingOption
   const { engine: address, moved } = options
   const folder = stateFolderOf(options)
   if (address === undefined && !isEnrolled(existingFolder(folder))) {
-    const { noteLiveMembers } = await import('../../node/operations/restored-work.ts')
+    const { noteLiveMembers } = await import('../../system/node/operations/restored-work.ts')
     const complete = async (partial: string): Promise<void> => {
       noteLiveMembers(partial)
       await copying.complete?.(partial)
     }
     return (await import('../../engines/sqlite/state-backup.ts')).backUpState(folder, file, { ...copying, complete })
   }
-  const { backUpServer } = await import('../../node/operations/server-backup.ts')
-  const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+  const { backUpServer } = await import('../../system/node/operations/server-backup.ts')
+  const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
   return backUpServer(address === undefined ? enrolledHost(folder) : { engine: { address } }, file, {
     ...copying,
     moved,
@@ -254,7 +254,10 @@ async function backUpRows(options: Options, file: string, copying: PackingOption
 }
 
 async function warnOfValuesElsewhere(stateFile: string, folder: string): Promise<void> {
-  const holders = await (await import('../../node/operations/backup-contents.ts')).holdersWithoutFile(stateFile, folder)
+  const holders = await (await import('../../system/node/operations/backup-contents.ts')).holdersWithoutFile(
+    stateFile,
+    folder,
+  )
   if (holders.length === 0) return
   note(`Large values of ${someOf(holders)} are only on other hosts.`)
   note(`Copy the folder "contents" from the state folder of each into ${folder}.`)

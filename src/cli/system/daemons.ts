@@ -1,6 +1,6 @@
-/** `cardumen up` and `cardumen down`: show the progress and the results of `src/node/daemons/`, which does the work. */
+/** `cardumen up` and `cardumen down`: show the progress and the results of `src/system/node/daemons/`, which does the work. */
 import { byName } from '../../admin/shown-members.ts'
-import { locationOf, stateFolderOf } from '../../node/local/state-folder.ts'
+import { locationOf, stateFolderOf } from '../../core/node/local/state-folder.ts'
 import { rememberCapacity } from '../shell/amounts.ts'
 import { defineCommand, jsonOption, option, timeOption } from '../shell/command.ts'
 import { hostSettingOptions, rememberHostSettings } from '../shell/host-setting-options.ts'
@@ -39,7 +39,7 @@ export const upCommand = defineCommand({
     const before = rememberedSettings(folder)
     await rememberHostSettings(options)
     await rememberCapacity(options)
-    const { runningDaemons } = await import('../../node/local/daemon-records.ts')
+    const { runningDaemons } = await import('../../core/node/local/daemon-records.ts')
     // On a host that is down, it is a new start, whatever else it changes.
     const keepsOptions = isAsBefore || (rememberedSettings(folder) !== before && runningDaemons(folder).length > 0)
     const ofService = isAsBefore
@@ -56,7 +56,7 @@ async function hadMembers(folder: string): Promise<boolean> {
   const [{ startsMembers }, { nodeAtBoot }, { runningDaemons }] = await Promise.all([
     import('../shell/earlier-start.ts'),
     import('../hosts/boot-service.ts'),
-    import('../../node/local/daemon-records.ts'),
+    import('../../core/node/local/daemon-records.ts'),
   ])
   return startsMembers(folder) || nodeAtBoot(folder) !== undefined || runningDaemons(folder).length > 0
 }
@@ -75,7 +75,7 @@ export const downCommand = defineCommand({
     ['cardumen kill m2 --member', 'stop only one'],
   ],
   async run(options) {
-    const { down } = await import('../../node/daemons/down.ts')
+    const { down } = await import('../../system/node/daemons/down.ts')
     const told = new Map<string, string>()
     const onProgress = (name: string, operations: readonly string[]): void => {
       const names = [...new Set(operations)].filter((operation) => !operation.startsWith('member.'))
@@ -85,7 +85,7 @@ export const downCommand = defineCommand({
     }
     const ended = (await down({ ...locationOf(options), timeoutMs: options.timeout, onProgress })).toSorted(byName)
     if (options.json === true) return print(JSON.stringify(ended))
-    const { agentName } = await import('../../node/local/daemon-records.ts')
+    const { agentName } = await import('../../core/node/local/daemon-records.ts')
     const members = ended.filter(({ name }) => name !== agentName)
     for (const { name, pid, how } of members)
       print(`${name}  pid ${pid}  ${how === 'asked' ? 'left' : styled('yellow', `ended by ${how}`)}`)

@@ -1,6 +1,6 @@
 /** `cardumen database`: whether the database may be a copy, and whether its work is paused. */
-import { confirmDatabase, copyText, reviewDatabase } from '../../services/members/confirmed-database.ts'
-import { readWorkPause } from '../../services/members/work-pause.ts'
+import { confirmDatabase, copyText, reviewDatabase } from '../../core/members/confirmed-database.ts'
+import { readWorkPause } from '../../core/members/work-pause.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { timeText } from '../shell/printed-facts.ts'
 import { joinExisting } from '../shell/joined.ts'

@@ -26,7 +26,7 @@ import { attempt, messageOf } from '../../base/thrown.ts'
 import type { PostgresInspector, ServerReport } from '../../engines/postgres/postgres-inspector.ts'
 import { systemFormat } from '../../engines/system-format.ts'
 import { isSqliteSound } from '../../os/node-version.ts'
-import { hostOf, openEngine } from '../../node/joining/open-engine.ts'
+import { hostOf, openEngine } from '../../system/node/joining/open-engine.ts'
 import { openSocketFolder } from '../../os/socket-folder.ts'
 import {
   engineAddressOf,
@@ -34,15 +34,15 @@ import {
   networkFileSystem,
   postgresAddressOf,
   stateFolderOf,
-} from '../../node/local/state-folder.ts'
-import { unreadableRows } from '../../services/durable/runs/read/inspect.ts'
+} from '../../core/node/local/state-folder.ts'
+import { unreadableRows } from '../../work/runs/read/inspect.ts'
 import { nodeAtBoot } from '../hosts/boot-service.ts'
 import type { StandardOptions } from '../shell/command.ts'
 import type { NodeLooks } from './doctor-host-checks.ts'
 import { nextStepOf } from '../shell/print-failure.ts'
 import { type CheckName, type Finding, ok, type Result, warn } from '../../admin/finding.ts'
-import { pooledMarkPath } from '../../node/hosts/pooler-location.ts'
-import { hasLocalPid, runningDaemons } from '../../node/local/daemon-records.ts'
+import { pooledMarkPath } from '../../core/node/hosts/pooler-location.ts'
+import { hasLocalPid, runningDaemons } from '../../core/node/local/daemon-records.ts'
 import { mountPointWarning } from '../shell/host-setting-options.ts'
 import { checkHomes } from '../shell/host-reviews.ts'
 import { joinExisting } from '../shell/joined.ts'

@@ -46,7 +46,7 @@ export const doctorCommand = defineCommand({
 /** It needs only the schema's name, so it does not connect. */
 async function printUpgradeSql(options: StandardOptions): Promise<void> {
   const [{ postgresAddressOf }, { parsePostgresAddress }, { upgradeScript }] = await Promise.all([
-    import('../../node/local/state-folder.ts'),
+    import('../../core/node/local/state-folder.ts'),
     import('../../engines/postgres/connection/postgres-address.ts'),
     import('../../engines/postgres/postgres-schema.ts'),
   ])

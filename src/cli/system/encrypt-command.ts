@@ -4,10 +4,10 @@ import { usageError } from '../../admin/errors.ts'
 import { counted, someOf } from '../../admin/units.ts'
 import { CardumenError, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { replacedStatesIn } from '../../engines/sqlite/state-files.ts'
-import type { RingRow } from '../../node/encryption/key-ring.ts'
-import { encryptionKeyOf } from '../../node/local/encryption-key.ts'
-import { locationOf, stateFolderOf } from '../../node/local/state-folder.ts'
-import type { EncryptedCounts, EncryptedValues } from '../../node/operations/encrypt/encrypt-values.ts'
+import type { RingRow } from '../../core/node/encryption/key-ring.ts'
+import { encryptionKeyOf } from '../../core/node/local/encryption-key.ts'
+import { locationOf, stateFolderOf } from '../../core/node/local/state-folder.ts'
+import type { EncryptedCounts, EncryptedValues } from '../../system/node/operations/encrypt/encrypt-values.ts'
 import { checkedKey, keyVariable } from '../../platform/encryption.ts'
 import type { Engine } from '../../platform/engine.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
@@ -66,13 +66,13 @@ function keyIn(source: string): string {
 }
 
 async function openSystem(options: Options): Promise<Engine> {
-  const { hostOf, openEngine } = await import('../../node/joining/open-engine.ts')
+  const { hostOf, openEngine } = await import('../../system/node/joining/open-engine.ts')
   const folder = stateFolderOf(options)
   return await openEngine(folder, await hostOf(folder), { ...locationOf(options), create: false, keyUse: 'encrypts' })
 }
 
 async function encrypt(options: Options, key: string): Promise<void> {
-  const { closeForEncryption, encryptValues } = await import('../../node/operations/encrypt/encrypt-values.ts')
+  const { closeForEncryption, encryptValues } = await import('../../system/node/operations/encrypt/encrypt-values.ts')
   const folder = stateFolderOf(options)
   const close = async (): Promise<RingRow | undefined> => {
     await using engine = await openSystem(options)
@@ -114,7 +114,7 @@ async function encrypt(options: Options, key: string): Promise<void> {
 }
 
 async function rotate(options: Options, key: string, newKey: string | undefined): Promise<void> {
-  const { addKey, removeOtherKey } = await import('../../node/operations/encrypt/rotation.ts')
+  const { addKey, removeOtherKey } = await import('../../system/node/operations/encrypt/rotation.ts')
   await using engine = await openSystem(options)
   if (newKey === undefined)
     return await report(
@@ -127,7 +127,7 @@ async function rotate(options: Options, key: string, newKey: string | undefined)
 }
 
 async function report(options: Options, ring: RingRow, text: string, encrypted?: EncryptedValues): Promise<void> {
-  const keys = (await import('../../node/encryption/key-ring.ts')).keyNamesOf(ring)
+  const keys = (await import('../../core/node/encryption/key-ring.ts')).keyNamesOf(ring)
   if (options.json === true)
     return print(JSON.stringify({ keys, ...(encrypted && { encrypted }) } satisfies EncryptReport))
   print(keys.length === 1 ? `The key ${keys[0]} opens the system.` : `The keys ${keys.join(' and ')} open the system.`)

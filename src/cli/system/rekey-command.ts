@@ -2,16 +2,16 @@
 import { someOf } from '../../admin/units.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { entriesBelow } from '../../kernel/engine-rows.ts'
-import type { Administration } from '../../node/hosts/administration.ts'
-import { isEnrolled, stateFolderOf } from '../../node/local/state-folder.ts'
-import type { Holders } from '../../node/operations/rekey/capability-holders.ts'
+import type { Administration } from '../../core/node/hosts/administration.ts'
+import { isEnrolled, stateFolderOf } from '../../core/node/local/state-folder.ts'
+import type { Holders } from '../../system/node/operations/rekey/capability-holders.ts'
 import { passwordOption } from '../hosts/host-options.ts'
 import { announceSystem } from '../shell/chosen-system.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { openExisting } from '../shell/joined.ts'
 import { confirm } from '../shell/question.ts'
 import { note, print } from '../shell/terminal.ts'
-import { encryptionKeyOf } from '../../node/local/encryption-key.ts'
+import { encryptionKeyOf } from '../../core/node/local/encryption-key.ts'
 
 export interface RekeyReport extends Holders {
   readonly isDone: boolean
@@ -44,13 +44,13 @@ export const rekeyCommand = defineCommand({
   ],
   async run(options) {
     const { checkStopped, holdersOfOldKeys, isRekeyUnfinished, rekey } = await import(
-      '../../node/operations/rekey/rekey.ts'
+      '../../system/node/operations/rekey/rekey.ts'
     )
-    const { hostRows, tokenRows } = await import('../../node/hosts/host-rows.ts')
-    const { enrolledHost } = await import('../../node/hosts/host-file.ts')
+    const { hostRows, tokenRows } = await import('../../core/node/hosts/host-rows.ts')
+    const { enrolledHost } = await import('../../core/node/hosts/host-file.ts')
     const { gatewayPrefix, grantRows } = await import('../../gateway/grants.ts')
     const { passwordPrefix } = await import('../../http/dav/passwords.ts')
-    const { spooledPaths } = await import('../../node/mount/spool-folder.ts')
+    const { spooledPaths } = await import('../../files/node/mount/spool-folder.ts')
     await announceSystem(options)
     const folder = stateFolderOf(options)
     const isDry = options.dryRun === true
@@ -58,10 +58,10 @@ export const rekeyCommand = defineCommand({
     let administration: Administration | undefined
     // The host's own password changes, so an interrupted command can be repeated only as etcd's root.
     if (isEnrolled(folder) && !isDry) {
-      const hosts = await import('../../node/hosts/administration.ts')
+      const hosts = await import('../../core/node/hosts/administration.ts')
       administration = stack.use(await hosts.Administration.open(folder, options))
     }
-    const { withEncryption } = await import('../../node/conversion/open-converted.ts')
+    const { withEncryption } = await import('../../system/node/conversion/open-converted.ts')
     const engine =
       administration === undefined
         ? stack.use(await openExisting(options))

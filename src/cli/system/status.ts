@@ -8,9 +8,9 @@ import { hiddenFields } from '../../admin/hiding.ts'
 import { membersOf, olderMembersOf } from '../../admin/shown-members.ts'
 import { recoverWith, restated } from '../../base/cardumen-error.ts'
 import { cardumenVersion } from '../../base/version.ts'
-import type { HostReport } from '../../node/hosts/host-rows.ts'
-import { isHostFolder, postgresAddressOf, stateFolderOf } from '../../node/local/state-folder.ts'
-import type { System } from '../../services/system.ts'
+import type { HostReport } from '../../core/node/hosts/host-rows.ts'
+import { isHostFolder, postgresAddressOf, stateFolderOf } from '../../core/node/local/state-folder.ts'
+import type { System } from '../../system/system.ts'
 import type { EngineFacts } from '../../admin/problems/engine-problems.ts'
 import type { Outage } from './postgres-outage.ts'
 import { defineCommand, option, type StandardOptions, timeOption } from '../shell/command.ts'
@@ -172,7 +172,7 @@ async function openLook(system: System | undefined, options: Options, stack: Asy
     }
     if (!isHostFolder(stateFolder)) return { ...common, members, problems }
     if (system?.internals.member.endError !== undefined) throw system.internals.member.endError
-    const { hostReports } = await import('../../node/hosts/host-rows.ts')
+    const { hostReports } = await import('../../core/node/hosts/host-rows.ts')
     // While the engine is away, the members still answer.
     const isAway =
       facts?.kind === 'postgres' && problems.some(({ kind, severity }) => isAboutEngine(kind) && severity === 'error')
@@ -185,7 +185,7 @@ async function openLook(system: System | undefined, options: Options, stack: Asy
 
 async function statusOfEarlierSystem(options: Options): Promise<Status> {
   const { storedReportsOf } = await import('../../admin/member-reports.ts')
-  const { earlierMembersOf, placeOf } = await import('../../node/conversion/earlier-system.ts')
+  const { earlierMembersOf, placeOf } = await import('../../system/node/conversion/earlier-system.ts')
   const members = await storedReportsOf(await earlierMembersOf(placeOf(options)), 'runs an earlier release')
   const why = 'An earlier release has stored it. This release converts it when no earlier member is running.'
   const problems = [problem('state-older', { subject: 'system', sinceMs: Date.now(), why })]

@@ -10,7 +10,7 @@ import { messageOf } from '../../base/thrown.ts'
 import { isCommand } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import type { TraceEvent } from '../../platform/trace.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { defineCommand, option, type OptionsOf, timeOption } from '../shell/command.ts'
 import { Interruption } from '../shell/interruption.ts'
 import { joinRunning, unknownMember } from '../shell/joined.ts'
@@ -68,7 +68,7 @@ async function followMembers(
   options: Options,
   signal: AbortSignal,
 ): Promise<() => number> {
-  const { MemberService, memberServiceName } = await import('../../services/members/status/interface.ts')
+  const { MemberService, memberServiceName } = await import('../../core/members/status/interface.ts')
   let count = 0
   const follow = async (entry: MemberEntry): Promise<void> => {
     if (isCommand(entry) || (options.member ?? entry.id) !== entry.id) return

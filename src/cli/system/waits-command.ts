@@ -1,14 +1,14 @@
 /** `cardumen waits`: what the members wait for, and the deadlocks among those waits. */
 import { oneLine } from '../../base/safe-text.ts'
-import type { StuckWait } from '../../node/detached/stuck-waits.ts'
-import type { BreakOutcome, WaitsReport } from '../../services/members/waits/client.ts'
-import { edgeText, isSuspected, type WaitEdge } from '../../services/members/wait-operations.ts'
+import type { StuckWait } from '../../compute/node/detached/stuck-waits.ts'
+import type { BreakOutcome, WaitsReport } from '../../core/members/waits/client.ts'
+import { edgeText, isSuspected, type WaitEdge } from '../../core/members/wait-operations.ts'
 import { defineCommand, jsonOption, option } from '../shell/command.ts'
 import { exitCode } from '../shell/exit-code.ts'
 import { joinRunning } from '../shell/joined.ts'
 import { awaitedMembers, waitsOfMembers } from '../../admin/member-waits.ts'
 import { commandToBreak, runWaitText, waitsIn } from '../../admin/run-deadlocks.ts'
-import type { RunDeadlocks } from '../../services/durable/runs/read/inspect.ts'
+import type { RunDeadlocks } from '../../work/runs/read/inspect.ts'
 import { type Column, tableOf } from '../shell/table.ts'
 import { note, print, styled } from '../shell/terminal.ts'
 import { duration } from '../../admin/units.ts'
@@ -32,11 +32,11 @@ export const waitsCommand = defineCommand({
   async run(options) {
     await using system = await joinRunning(options)
     const report = await waitsOfMembers(system, answerTimeoutMs)
-    const { breakCycles } = await import('../../services/members/waits/client.ts')
+    const { breakCycles } = await import('../../core/members/waits/client.ts')
     const outcomes = options.break ? await breakCycles(system.internals.member, report.cycles, answerTimeoutMs) : []
-    const { findStuckWaits, stuckAdvice, stuckText } = await import('../../node/detached/stuck-waits.ts')
+    const { findStuckWaits, stuckAdvice, stuckText } = await import('../../compute/node/detached/stuck-waits.ts')
     const stuck = await findStuckWaits(system)
-    const { findRunDeadlocks } = await import('../../services/durable/runs/read/inspect.ts')
+    const { findRunDeadlocks } = await import('../../work/runs/read/inspect.ts')
     const ofRuns = await findRunDeadlocks(system.internals.member.engine)
     if (options.json === true) print(JSON.stringify(factsOf(report, outcomes, stuck, ofRuns)))
     else show(report, outcomes, stuck.map(stuckText), ofRuns)

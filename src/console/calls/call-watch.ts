@@ -13,8 +13,8 @@ import {
   memberServiceName,
   recordingMs,
   recordsPerSecondMax,
-} from '../../services/members/status/interface.ts'
-import type { System } from '../../services/system.ts'
+} from '../../core/members/status/interface.ts'
+import type { System } from '../../system/system.ts'
 import { callsMax, CallWindow, notableCallsMax, type Partner, type SeenCall } from './call-window.ts'
 
 const roundMsMin = 250

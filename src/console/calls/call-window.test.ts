@@ -1,7 +1,7 @@
 /** How the records of callers and servers become the calls of the window. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { CallRecord } from '../../services/members/status/interface.ts'
+import type { CallRecord } from '../../core/members/status/interface.ts'
 import { callsMax, CallWindow, notableCallsMax, type Partner } from './call-window.ts'
 
 const common = { number: '0.1', operation: 'desk.wait', isStream: false, oneIn: 1 }

@@ -5,7 +5,7 @@
  * is shown as it is, unless the other member has thinned the call away.
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { type CallRecord, slowCallMs } from '../../services/members/status/interface.ts'
+import { type CallRecord, slowCallMs } from '../../core/members/status/interface.ts'
 
 export const callsMax = 3_000
 /** Failed and slow calls stay longer: until this many newer ones have come. */

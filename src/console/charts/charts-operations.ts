@@ -5,7 +5,7 @@ import { safeText } from '../../base/safe-text.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { objectOf, oneOf, optional, text } from '../../kernel/schemas.ts'
 import { type Engine, keyBytesMax } from '../../platform/engine.ts'
-import type { Mark } from '../../services/members/history-rows.ts'
+import type { Mark } from '../../core/members/history-rows.ts'
 import {
   historyKeptMs,
   isMeasured,
@@ -16,8 +16,8 @@ import {
   readSeries,
   type Series,
   type Usage,
-} from '../../services/members/metrics/inspect.ts'
-import { sampleWithoutWorkers } from '../../services/sampling.ts'
+} from '../../core/members/metrics/inspect.ts'
+import { sampleWithoutWorkers } from '../../system/sampling.ts'
 import { type ConsoleContext, query } from '../console-operation.ts'
 
 export const marksShownMax = 200

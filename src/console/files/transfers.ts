@@ -7,9 +7,9 @@ import { ChangeGuard } from '../../http/dav/change-guard.ts'
 import { sendPieces } from '../../http/dav/dav-exchange.ts'
 import { Refusal } from '../../http/http-failure.ts'
 import { parsedBody, piecesOf } from '../../http/request-body.ts'
-import { markedPath } from '../../services/files/inspect.ts'
-import type { Files } from '../../services/files/interface.ts'
-import type { System } from '../../services/system.ts'
+import { markedPath } from '../../files/storage/inspect.ts'
+import type { Files } from '../../files/storage/interface.ts'
+import type { System } from '../../system/system.ts'
 
 export interface Transfer {
   readonly request: IncomingMessage

@@ -1,7 +1,7 @@
 /** Writes the members' readings and the state of the system in OpenMetrics 1.0, or in the classic text format of Prometheus. */
 import { latencyBoundsMs } from '../../kernel/calls/call-meter.ts'
-import { callDuration, quantities } from '../../services/members/metrics/client.ts'
-import type { Reading } from '../../services/members/metrics/inspect.ts'
+import { callDuration, quantities } from '../../core/members/metrics/client.ts'
+import type { Reading } from '../../core/members/metrics/inspect.ts'
 import { runFamilies } from './run-families.ts'
 import { type SystemFacts, systemFamilies } from './system-families.ts'
 import { redacted } from '../../base/safe-text.ts'

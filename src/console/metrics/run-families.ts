@@ -1,7 +1,7 @@
 /** The families of `/metrics` that tell of the durable runs that each member has executed. */
-import { runDurations, runsEnded } from '../../services/members/metrics/client.ts'
-import type { Reading } from '../../services/members/metrics/inspect.ts'
-import { durationBoundsMs, type Durations, endStates } from '../../services/members/run-meter.ts'
+import { runDurations, runsEnded } from '../../core/members/metrics/client.ts'
+import type { Reading } from '../../core/members/metrics/inspect.ts'
+import { durationBoundsMs, type Durations, endStates } from '../../core/members/run-meter.ts'
 
 type Sample = readonly [suffix: string, value: number, labels: Readonly<Record<string, string>>]
 

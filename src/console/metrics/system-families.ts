@@ -3,9 +3,9 @@ import { reportAs } from '../../base/background-errors.ts'
 import type { Survey, Surveyor } from '../../admin/problems/problem-survey.ts'
 import { anyOutage } from '../../base/temporary-errors.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
-import { countRuns, type RunCounts } from '../../services/durable/runs/read/inspect.ts'
-import { type Demand, readDemand } from '../../services/durable/work/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { countRuns, type RunCounts } from '../../work/runs/read/inspect.ts'
+import { type Demand, readDemand } from '../../work/functions/inspect.ts'
+import type { System } from '../../system/system.ts'
 
 export type Labels = Readonly<Record<string, string>>
 

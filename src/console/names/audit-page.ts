@@ -4,7 +4,7 @@ import { factsOf, objectLabel } from '../../admin/capability-facts.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
 import type { AuditRecord } from '../../kernel/standard/audit.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 
 export interface ShownRecord extends Pick<AuditRecord, 'atMs' | 'user' | 'who' | 'what'> {
   /** Counts from the newest record that matches. */

@@ -2,8 +2,8 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { folderOf, lastName } from '../../admin/path-text.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import { fileNameOf, shownNameOf } from '../../services/files/inspect.ts'
-import type { Directory, Row } from '../../services/naming/directory/client.ts'
+import { fileNameOf, shownNameOf } from '../../files/storage/inspect.ts'
+import type { Directory, Row } from '../../core/naming/directory/client.ts'
 
 /** `label` is the name as its readers write it. */
 export type ShownRow = Omit<Row, 'capabilities'> & { readonly label: string }

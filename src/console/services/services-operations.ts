@@ -9,8 +9,8 @@ import { releaseNameOf, releaseStateOf } from '../../admin/release-labels.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { compareCodePoints } from '../../base/text.ts'
 import { objectOf, oneOf, text, wholeNumber } from '../../kernel/schemas.ts'
-import { ServiceClient } from '../../services/compute/keeper/client.ts'
-import { type VersionInUse, versionsInUse } from '../../services/durable/runs/read/inspect.ts'
+import { ServiceClient } from '../../compute/keeper/client.ts'
+import { type VersionInUse, versionsInUse } from '../../work/runs/read/inspect.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 
 const logLinesMax = 5_000

@@ -7,8 +7,8 @@
 import { isDaemon } from '../../kernel/member-role.ts'
 import type { MemberEntry } from '../../kernel/membership.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { EndMark } from '../../services/members/history-rows.ts'
-import { readMarks } from '../../services/members/metrics/inspect.ts'
+import type { EndMark } from '../../core/members/history-rows.ts'
+import { readMarks } from '../../core/members/metrics/inspect.ts'
 import { type Holding, nameOf, type Whereabouts, whereabouts } from './owned-by-members.ts'
 
 export const departuresMax = 20

@@ -5,10 +5,10 @@
  */
 import { type Address, memberOf } from '../../base/identifiers.ts'
 import type { Engine } from '../../platform/engine.ts'
-import type { ListedQueue } from '../../services/coordination/locks/inspect.ts'
-import { readObject } from '../../services/durable/objects/inspect.ts'
-import { progressOf } from '../../services/durable/runs/read/inspect.ts'
-import { claimTable, readClaim } from '../../services/naming/resources/inspect.ts'
+import type { ListedQueue } from '../../coordination/locks/inspect.ts'
+import { readObject } from '../../work/objects/inspect.ts'
+import { progressOf } from '../../work/runs/read/inspect.ts'
+import { claimTable, readClaim } from '../../core/naming/resources/inspect.ts'
 import { scanLocks } from '../work/lock-operations.ts'
 
 export const holdingsMax = 2_000

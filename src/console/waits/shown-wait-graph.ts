@@ -5,10 +5,10 @@
  * process belongs to the same party, which connects the waits of members with the waits of threads.
  */
 import { type RunWait, waitsIn } from '../../admin/run-deadlocks.ts'
-import type { RunCycle } from '../../services/durable/runs/read/inspect.ts'
+import type { RunCycle } from '../../work/runs/read/inspect.ts'
 import { awaitedMembers } from '../../admin/member-waits.ts'
-import { isSuspected } from '../../services/members/wait-operations.ts'
-import type { WaitsReport } from '../../services/members/waits/client.ts'
+import { isSuspected } from '../../core/members/wait-operations.ts'
+import type { WaitsReport } from '../../core/members/waits/client.ts'
 import type { ThreadReport, ThreadsReport } from '../../threads/deadlock/threads-report.ts'
 import { abridged } from '../../base/text.ts'
 

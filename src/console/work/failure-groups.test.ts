@@ -1,7 +1,7 @@
 /** Which errors count as the same. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { RunSummary } from '../../services/durable/run-types.ts'
+import type { RunSummary } from '../../work/run-types.ts'
 import { failureGroupsOf, patternOf } from './failure-groups.ts'
 
 function failed(failure: string, endedAtMs = 0): RunSummary {

@@ -2,7 +2,7 @@
 import { STATUS_CODES } from 'node:http'
 import { hiddenFields } from '../../admin/hiding.ts'
 import { attempt } from '../../base/thrown.ts'
-import type { RunSummary } from '../../services/durable/run-types.ts'
+import type { RunSummary } from '../../work/run-types.ts'
 
 const functionsShownMax = 3
 /** Each word is compared with the text before it, which takes quadratic time. */

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pagesOf } from '../../kernel/engine-rows.ts'
 import type { Engine, Listing } from '../../platform/engine.ts'
-import type { RowTable } from '../../store/row-formats.ts'
+import type { RowTable } from '../../core/store/row-formats.ts'
 
 export const rowsPerPage = 50
 const scannedRowsMax = 20_000

@@ -5,9 +5,9 @@ import type { HiddenFields } from '../../base/hidden-fields.ts'
 import { shellWord } from '../../os/command-word.ts'
 import { detachedWork } from '../../platform/processes.ts'
 import { workNameOf } from '../../platform/work-modules.ts'
-import type { ListedRun } from '../../services/durable/runs/read/inspect.ts'
-import type { RunSummary } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import type { ListedRun } from '../../work/runs/read/inspect.ts'
+import type { RunSummary } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { problemText } from './value-text.ts'
 
 const keptMax = 500
@@ -43,8 +43,8 @@ function isProgram({ module, functionName }: Pick<RunSummary, 'module' | 'functi
 /** Undefined for any other run. */
 export async function programFacts(system: System, run: Pick<RunSummary, 'key' | 'module' | 'functionName'>) {
   if (!isProgram(run)) return undefined
-  const { personOf } = await import('../../services/detached/interface.ts')
-  const { findDetached } = await import('../../services/detached/inspect.ts')
+  const { personOf } = await import('../../compute/detached/interface.ts')
+  const { findDetached } = await import('../../compute/detached/inspect.ts')
   // A run whose input is damaged or out of reach is still shown, as a plain run.
   const detached = await findDetached(system, run.key).catch(() => undefined)
   if (detached === undefined) return undefined

@@ -1,7 +1,7 @@
 /** Locks, semaphores and leaders for the view Work. It reads their tickets, and asks no holder. */
 import { memberOf } from '../../base/identifiers.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { type ListedQueue, queuesOf, ticketTable } from '../../services/coordination/locks/inspect.ts'
+import { type ListedQueue, queuesOf, ticketTable } from '../../coordination/locks/inspect.ts'
 import { type ConsoleContext, query } from '../console-operation.ts'
 import { pageOf, rowsPerPage, scan, type Scanned } from './list-bounds.ts'
 import { listInput, pathInput, type ResourceFinder, withPrefix } from './resources.ts'

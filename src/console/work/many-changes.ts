@@ -1,7 +1,7 @@
 /** Applies one change to many items. A failure of one item does not stop the others. */
 import { messageOf } from '../../base/thrown.ts'
 import { changesAtOnce } from '../../admin/run-changes.ts'
-import type { KeptRun, UnchangedRun } from '../../services/durable/run-types.ts'
+import type { KeptRun, UnchangedRun } from '../../work/run-types.ts'
 
 export type Reason =
   | UnchangedRun['reason']

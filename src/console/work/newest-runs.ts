@@ -1,8 +1,8 @@
 /** The newest runs of each state for a filter. Pages that poll share the queries, and a costly answer is kept for a while. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Engine } from '../../platform/engine.ts'
-import type { Criteria, ListedRun } from '../../services/durable/runs/read/inspect.ts'
-import { type RunState, runStates } from '../../services/durable/run-types.ts'
+import type { Criteria, ListedRun } from '../../work/runs/read/inspect.ts'
+import { type RunState, runStates } from '../../work/run-types.ts'
 import { RunQuery } from './run-query.ts'
 
 const idleMs = 15_000

@@ -2,13 +2,8 @@
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { type Address, memberOf } from '../../base/identifiers.ts'
 import { objectOf } from '../../kernel/schemas.ts'
-import {
-  describeObject,
-  type ObjectSummary,
-  skipCalls,
-  summaryOfObject,
-} from '../../services/durable/objects/inspect.ts'
-import { claimTable } from '../../services/naming/resources/inspect.ts'
+import { describeObject, type ObjectSummary, skipCalls, summaryOfObject } from '../../work/objects/inspect.ts'
+import { claimTable } from '../../core/naming/resources/inspect.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { CostlyAnswer, described, pageOf, rowsPerPage, scan, type Scanned } from './list-bounds.ts'
 import { idText, listInput, pathInput, type ResourceFinder } from './resources.ts'

@@ -20,8 +20,8 @@ import {
   Timeline,
   type TimelinePage,
   wholeValueOf,
-} from '../../services/durable/runs/read/inspect.ts'
-import type { LogLine, RunEvent, RunHandle } from '../../services/durable/run-types.ts'
+} from '../../work/runs/read/inspect.ts'
+import type { LogLine, RunEvent, RunHandle } from '../../work/run-types.ts'
 import { type ConsoleContext, query } from '../console-operation.ts'
 import { rowsPerPage } from './list-bounds.ts'
 import { programFacts } from './listed-programs.ts'

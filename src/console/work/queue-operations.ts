@@ -1,7 +1,7 @@
 /** Queues for the view Work. */
 import { countReplacedJobs, type ReplacedJobs, withConditions } from '../../admin/queue-conditions.ts'
 import { memberOf } from '../../base/identifiers.ts'
-import { queuesServedBy, type QueueSurvey, queueTable, surveyQueue } from '../../services/durable/queues/inspect.ts'
+import { queuesServedBy, type QueueSurvey, queueTable, surveyQueue } from '../../work/queues/inspect.ts'
 import { type ConsoleContext, query } from '../console-operation.ts'
 import { CostlyAnswer, described, pageOf, type Scanned } from './list-bounds.ts'
 import { listInput, type Named, pathInput, type ResourceFinder } from './resources.ts'

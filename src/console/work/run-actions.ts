@@ -5,12 +5,12 @@ import { onceUnless } from '../../admin/run-starts.ts'
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
 import { listOf, objectOf, oneOf, optional, text, truth, wholeNumber } from '../../kernel/schemas.ts'
-import { keyOfText } from '../../platform/run-keys.ts'
-import { type Exclusion, exclusions } from '../../services/durable/run-types.ts'
-import type { System } from '../../services/system.ts'
+import { keyOfText } from '../../work/model/run-keys.ts'
+import { type Exclusion, exclusions } from '../../work/run-types.ts'
+import type { System } from '../../system/system.ts'
 import { type ChangeAnswer, countUnchanged, type Outcome } from './many-changes.ts'
 import { problemText } from './value-text.ts'
-import { Deletion } from '../../services/durable/runs/client.ts'
+import { Deletion } from '../../work/runs/client.ts'
 
 export const actions = ['retry', 'cancel', 'send', 'fork', 'runNow', 'retryUndos', 'waiveUndos', 'delete'] as const
 

@@ -11,9 +11,9 @@ import {
   type ListedRun,
   listedRunOf,
   pagesOfRuns,
-} from '../../services/durable/runs/read/inspect.ts'
-import { isLongDue } from '../../services/durable/runs/client.ts'
-import type { Exclusion } from '../../services/durable/run-types.ts'
+} from '../../work/runs/read/inspect.ts'
+import { isLongDue } from '../../work/runs/client.ts'
+import type { Exclusion } from '../../work/run-types.ts'
 import type { ConsoleContext } from '../console-operation.ts'
 import { patternOf } from './failure-groups.ts'
 import { type FoundRuns, NewestRuns } from './newest-runs.ts'

@@ -1,9 +1,9 @@
 /** A page of runs for the view Work, with what needs attention first, and the numbers that its buttons show. */
 import { exclusionsFor } from '../../admin/run-changes.ts'
 import type { Engine } from '../../platform/engine.ts'
-import { totalOf, Pauses } from '../../services/durable/runs/read/inspect.ts'
-import type { Exclusion } from '../../services/durable/run-types.ts'
-import { refusedWrites } from '../../store/staged-rows.ts'
+import { totalOf, Pauses } from '../../work/runs/read/inspect.ts'
+import type { Exclusion } from '../../work/run-types.ts'
+import { refusedWrites } from '../../core/store/staged-rows.ts'
 import type { ConsoleContext } from '../console-operation.ts'
 import { recentChanges } from './change-progress.ts'
 import { failureGroupsOf, patternOf } from './failure-groups.ts'

@@ -1,7 +1,7 @@
 /** The filter of the view Work, a run that matches it, and the changes that such a run allows. */
 import { objectOf, oneOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
-import type { ListedRun } from '../../services/durable/runs/read/inspect.ts'
-import { type Exclusion, runStates, type RunSummary } from '../../services/durable/run-types.ts'
+import type { ListedRun } from '../../work/runs/read/inspect.ts'
+import { type Exclusion, runStates, type RunSummary } from '../../work/run-types.ts'
 import { idText } from './resources.ts'
 import type { RunAction } from './run-actions.ts'
 

@@ -14,8 +14,8 @@ import {
   newestPages,
   selectorOf,
   totalOf,
-} from '../../services/durable/runs/read/inspect.ts'
-import type { RunState } from '../../services/durable/run-types.ts'
+} from '../../work/runs/read/inspect.ts'
+import type { RunState } from '../../work/run-types.ts'
 
 export const runsPerStateMax = 1_000
 /** Failed runs are grouped by their errors, so more of them are read. */

@@ -1,9 +1,9 @@
 /** The operations on runs in the view Work: their list, and changes of one run or of many. */
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { listOf, objectOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
-import { withoutAwaitedHeirs } from '../../services/durable/runs/client.ts'
-import { onlyTagOf } from '../../services/durable/runs/read/inspect.ts'
-import type { Exclusion } from '../../services/durable/run-types.ts'
+import { withoutAwaitedHeirs } from '../../work/runs/client.ts'
+import { onlyTagOf } from '../../work/runs/read/inspect.ts'
+import type { Exclusion } from '../../work/run-types.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { changeWithProgress } from './change-progress.ts'
 import { changeMany, countUnchanged, type Outcome } from './many-changes.ts'

@@ -1,6 +1,6 @@
 /** Schedules for the view Work. */
 import { objectOf } from '../../kernel/schemas.ts'
-import { readSchedule, type ScheduleRow, scheduleTable } from '../../services/durable/schedules/inspect.ts'
+import { readSchedule, type ScheduleRow, scheduleTable } from '../../work/schedules/inspect.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { described, pageOf } from './list-bounds.ts'
 import { idText, listInput, type Named, pathInput, type ResourceFinder } from './resources.ts'

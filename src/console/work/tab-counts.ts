@@ -1,8 +1,8 @@
 /** The numbers on the tabs of the view Work. They ignore filters. */
 import { objectOf } from '../../kernel/schemas.ts'
-import { topicTable } from '../../services/coordination/topics/inspect.ts'
-import { queueTable } from '../../services/durable/queues/inspect.ts'
-import { scheduleTable } from '../../services/durable/schedules/inspect.ts'
+import { topicTable } from '../../coordination/topics/inspect.ts'
+import { queueTable } from '../../work/queues/inspect.ts'
+import { scheduleTable } from '../../work/schedules/inspect.ts'
 import { type ConsoleContext, query } from '../console-operation.ts'
 import { CostlyAnswer, scan, type Scanned } from './list-bounds.ts'
 import { scanLocks } from './lock-operations.ts'

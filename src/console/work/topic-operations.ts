@@ -1,13 +1,9 @@
 /** Topics and their subscriptions for the view Work. */
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { checked, objectOf, oneOf } from '../../kernel/schemas.ts'
-import { listTopics } from '../../services/coordination/topics/client.ts'
-import { topicTable } from '../../services/coordination/topics/inspect.ts'
-import {
-  defineTopic,
-  type Subscription,
-  type SubscriptionDescription,
-} from '../../services/coordination/topics/interface.ts'
+import { listTopics } from '../../coordination/topics/client.ts'
+import { topicTable } from '../../coordination/topics/inspect.ts'
+import { defineTopic, type Subscription, type SubscriptionDescription } from '../../coordination/topics/interface.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { described, pageOf, rowsPerPage } from './list-bounds.ts'
 import { idText, listInput, type Named, pathInput, type ResourceFinder } from './resources.ts'

@@ -3,7 +3,7 @@ import { hiddenFields } from '../../admin/hiding.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { redacted } from '../../base/safe-text.ts'
 import { errorLineOf } from '../../base/error-details.ts'
-import { plain } from '../../node/local/plain-value.ts'
+import { plain } from '../../core/node/local/plain-value.ts'
 
 const valueCharactersMax = 4_000
 const lineCharactersMax = 200

@@ -1,7 +1,7 @@
 /** The operations of the view Work. A query for one thing resolves to null if there is none of that kind. */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { objectOf, oneOf, optional, truth, wholeNumber } from '../../kernel/schemas.ts'
-import { scheduleTable } from '../../services/durable/schedules/inspect.ts'
+import { scheduleTable } from '../../work/schedules/inspect.ts'
 import { change, type ConsoleContext, query } from '../console-operation.ts'
 import { countOperations } from './tab-counts.ts'
 import { lockOperations } from './lock-operations.ts'

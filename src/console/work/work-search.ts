@@ -2,8 +2,8 @@
 import { hiddenFields } from '../../admin/hiding.ts'
 import { lastName } from '../../admin/path-text.ts'
 import { redacted } from '../../base/safe-text.ts'
-import { pageOfRuns } from '../../services/durable/runs/read/inspect.ts'
-import type { Resource } from '../../services/naming/resources/interface.ts'
+import { pageOfRuns } from '../../work/runs/read/inspect.ts'
+import type { Resource } from '../../core/naming/resources/interface.ts'
 import type { ConsoleContext } from '../console-operation.ts'
 import { failedWith, failureGroupsOf } from './failure-groups.ts'
 import { findFiles } from './file-search.ts'
@@ -11,7 +11,7 @@ import { rowsPerPage, type Scanned } from './list-bounds.ts'
 import type { FoundRuns } from './newest-runs.ts'
 import type { ResourceFinder } from './resources.ts'
 import type { RunFinder } from './run-finder.ts'
-import { keyOfText } from '../../platform/run-keys.ts'
+import { keyOfText } from '../../work/model/run-keys.ts'
 
 const kindsWithoutPage = ['group', 'segment', 'space', 'event', 'signalling semaphore'] as const
 type KindWithPage = Exclude<Resource['kind'], (typeof kindsWithoutPage)[number]>

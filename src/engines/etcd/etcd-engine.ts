@@ -25,8 +25,8 @@ import type {
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
-import { KeyedRunStore } from '../../platform/keyed-runs/keyed-run-store.ts'
-import { get, sized } from '../../platform/keyed-runs/keys.ts'
+import { KeyedRunStore } from '../../run-store/keyed-runs/keyed-run-store.ts'
+import { get, sized } from '../../run-store/keyed-runs/keys.ts'
 import { hostClock } from '../../os/host-clock.ts'
 import { siblingModule } from '../../os/sibling-module.ts'
 import { notConverted, systemFormat } from '../system-format.ts'

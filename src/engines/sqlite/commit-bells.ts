@@ -1,6 +1,6 @@
 /** Rings the bells of the processes that a commit concerns. It runs on the writer thread. */
 import { attempt } from '../../base/thrown.ts'
-import type { Lane } from '../../platform/claims/lines.ts'
+import type { Lane } from '../../run-store/claims/lines.ts'
 import { calledWorkerGraceMs } from './sqlite-bounds.ts'
 import type { Connection } from './state-connection.ts'
 import { Doorbell, ringNamedBell } from './commit-doorbell.ts'

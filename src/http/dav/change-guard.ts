@@ -5,9 +5,9 @@
 import { folderOf, pathWithin } from '../../admin/path-text.ts'
 import { isProtected, protectedError, removedWith } from '../../admin/protected-files.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { fileNamesIn } from '../../services/files/inspect.ts'
-import type { Files, Stat } from '../../services/files/interface.ts'
-import type { System } from '../../services/system.ts'
+import { fileNamesIn } from '../../files/storage/inspect.ts'
+import type { Files, Stat } from '../../files/storage/interface.ts'
+import type { System } from '../../system/system.ts'
 import { type Lock, type Locks, LockTable } from './dav-lock-table.ts'
 import { childOf, idOf, type Resource } from './dav-tree.ts'
 

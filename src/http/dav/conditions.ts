@@ -1,6 +1,6 @@
 /** What must hold before a request is executed: HTTP's conditions, WebDAV's `If` header, and the tokens of locks. */
 import { hash } from 'node:crypto'
-import type { Stat } from '../../services/files/interface.ts'
+import type { Stat } from '../../files/storage/interface.ts'
 import { Refusal } from '../http-failure.ts'
 import { type Exchange, FailedCondition, headerOf } from './dav-exchange.ts'
 import type { Lock, Locks } from './dav-lock-table.ts'

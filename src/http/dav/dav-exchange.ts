@@ -1,7 +1,7 @@
 /** One request that was admitted, with what its method needs to answer it. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock } from '../../platform/clock.ts'
-import type { Files } from '../../services/files/interface.ts'
+import type { Files } from '../../files/storage/interface.ts'
 import { drained } from '../http-responses.ts'
 import { Refusal } from '../http-failure.ts'
 import type { ChecksumTable } from './checksum-table.ts'

@@ -9,8 +9,8 @@ import { followLinks, isLink } from '../../admin/symbolic-links.ts'
 import { isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { hasRights, rights } from '../../kernel/capabilities/rights.ts'
-import { pathComponentsMax } from '../../services/naming/directory/interface.ts'
-import type { Files, FileStat, Stat } from '../../services/files/interface.ts'
+import { pathComponentsMax } from '../../core/naming/directory/interface.ts'
+import type { Files, FileStat, Stat } from '../../files/storage/interface.ts'
 import { Refusal } from '../http-failure.ts'
 
 /** What a path leads to. The path may end in names that do not exist. */

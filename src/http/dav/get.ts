@@ -1,8 +1,8 @@
 /** GET and HEAD: a file or one range of it, or the names in a folder as text. */
 import { followLinks, isLink } from '../../admin/symbolic-links.ts'
 import { visible } from '../../base/safe-text.ts'
-import { fileNamesIn } from '../../services/files/inspect.ts'
-import type { FileStat, ReadFileOptions } from '../../services/files/interface.ts'
+import { fileNamesIn } from '../../files/storage/inspect.ts'
+import type { FileStat, ReadFileOptions } from '../../files/storage/interface.ts'
 import { Refusal } from '../http-failure.ts'
 import { checkConditions, etagOf } from './conditions.ts'
 import { type Exchange, headerOf, sendPieces } from './dav-exchange.ts'

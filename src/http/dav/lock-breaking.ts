@@ -1,7 +1,7 @@
 /** The locks of WebDAV clients as an operator sees them, and their removal without the capability that took them. */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
-import { fileNameOf, rowPathOf } from '../../services/files/interface.ts'
-import type { System } from '../../services/system.ts'
+import { fileNameOf, rowPathOf } from '../../files/storage/interface.ts'
+import type { System } from '../../system/system.ts'
 import { type Lock, type Locks, LockTable } from './dav-lock-table.ts'
 import { locate, subtreeOf } from './dav-tree.ts'
 import { textIn } from './dav-xml.ts'

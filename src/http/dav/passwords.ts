@@ -5,7 +5,7 @@ import { isTemporary } from '../../base/temporary-errors.ts'
 import { Capability } from '../../kernel/capabilities/capability.ts'
 import { rightsText } from '../../kernel/capabilities/rights.ts'
 import { entriesBelow } from '../../kernel/engine-rows.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { hashOf, presentedCapability } from '../bearer.ts'
 
 export const passwordPrefix = 'dav/password/'

@@ -1,6 +1,6 @@
 /** A WebDAV gateway on a port of its own, as `cardumen dav` serves it. */
 import { closeTimeoutMsDefault } from '../../kernel/closing-time.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { handlerOptionsOf, listen, type ListenOptions } from '../http-listener.ts'
 import type { ServedHttp } from '../serve-http.ts'
 import { davHandler, davOptionNames, type DavOptions, rootOf } from './dav-handler.ts'

@@ -1,7 +1,7 @@
 /** The context that handlers get, and what dispatch reports about them to the rpc machine. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { hostCrypto } from '../../node/platform/host-crypto.ts'
+import { hostCrypto } from '../../core/node/platform/host-crypto.ts'
 import { BrokenInvariant } from '../../base/assert.ts'
 import { type Address, instant } from '../../base/identifiers.ts'
 import { unreadable } from '../../base/fixtures/unreadable.ts'

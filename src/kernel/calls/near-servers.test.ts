@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { notQuick } from '../../../test/support/effort.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { playOnHosts } from '../../simulator/members/fixtures/on-hosts.ts'
 import type { World } from '../../simulator/members/world.ts'
 import { text, wholeNumber } from '../schemas.ts'

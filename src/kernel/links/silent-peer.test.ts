@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { isThorough } from '../../../test/support/effort.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { Fault } from '../../simulator/faults/fault.ts'
 import { surroundings } from '../../simulator/members/fixtures/on-hosts.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { notQuick } from '../../../test/support/effort.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { Capability } from '../capabilities/capability.ts'
 import { defineService } from '../service.ts'
 

@@ -1,7 +1,7 @@
 /** How servings of one kept identity follow each other on one member, and what a name leads to when its service is revoked. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { Director } from '../../simulator/members/world.ts'
 

@@ -1,7 +1,7 @@
 /** How a member guards its locate machine: whose answers count, what is withdrawn, and what no peer can make it do. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { hostCrypto } from '../../node/platform/host-crypto.ts'
+import { hostCrypto } from '../../core/node/platform/host-crypto.ts'
 import { type Address, type Port, port } from '../../base/identifiers.ts'
 import { LamportClock } from '../../base/lamport-time.ts'
 import { seededRandom } from '../../base/random.ts'

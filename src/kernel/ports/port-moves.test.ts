@@ -7,7 +7,7 @@ import { playOnHosts, surroundings } from '../../simulator/members/fixtures/on-h
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { World } from '../../simulator/members/world.ts'
 import { planOf } from '../../simulator/search/seed-plans.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { Capability } from '../capabilities/capability.ts'
 import { objectOf, text, wholeNumber } from '../schemas.ts'
 import { type Client, defineService, type Handlers } from '../service.ts'

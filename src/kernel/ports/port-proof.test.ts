@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fc } from '../../../test/support/seeded-properties.ts'
-import { hostCrypto } from '../../node/platform/host-crypto.ts'
+import { hostCrypto } from '../../core/node/platform/host-crypto.ts'
 import type { Address } from '../../base/identifiers.ts'
 import { testMemberKey, testSystemId } from '../fixtures/named-server.ts'
 import { getPortBytes, isPortProof, portProofBytes, provePort, putPortOf } from './port-proof.ts'

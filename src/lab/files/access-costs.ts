@@ -7,7 +7,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { TraceEvent } from '../../platform/trace.ts'
-import type { Files } from '../../services/files/interface.ts'
+import type { Files } from '../../files/storage/interface.ts'
 import type { VirtualEngine } from '../../simulator/engine/virtual-engine.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { World } from '../../simulator/members/world.ts'

@@ -5,7 +5,7 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
 import type { CallOptions } from '../../kernel/service.ts'
-import { type Asker, retryCall } from '../../store/retry.ts'
+import { type Asker, retryCall } from '../../core/store/retry.ts'
 import { batchBytesMax } from './live-contracts.ts'
 
 type Send = (batch: readonly Uint8Array[], options: CallOptions) => Promise<unknown>

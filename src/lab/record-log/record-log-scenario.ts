@@ -10,7 +10,7 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { fromUtf8, toUtf8 } from '../../base/text.ts'
 import type { Disk } from '../../platform/disk.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { Life, World } from '../../simulator/members/world.ts'
 import type { Scenario } from '../../simulator/scenario.ts'

@@ -6,7 +6,7 @@ import { describe, it } from 'node:test'
 import { fc } from '../../../test/support/seeded-properties.ts'
 import { temporaryFolder } from '../../../test/support/temporary-folder.ts'
 import { specifiersIn } from './imported-files.ts'
-import { ProjectFiles } from '../../node/jobs/project-files.ts'
+import { ProjectFiles } from '../../compute/node/jobs/project-files.ts'
 
 const counted = [
   'import NAME',

@@ -4,9 +4,9 @@
  *
  * The keeper, the supervisors and the client are real. A copy is a stand-in inside its daemon's member.
  */
-import type { ServiceDescription } from '../../services/compute/keeper/interface.ts'
-import { holderPrefix, offerKeeping, type StartProgram } from '../../services/compute/keeper/server.ts'
-import type { System } from '../../services/system.ts'
+import type { ServiceDescription } from '../../compute/keeper/interface.ts'
+import { holderPrefix, offerKeeping, type StartProgram } from '../../compute/keeper/server.ts'
+import type { System } from '../../system/system.ts'
 import { scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
 import { startVirtualCopy } from './virtual-copy.ts'
 

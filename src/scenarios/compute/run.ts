@@ -12,7 +12,7 @@
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
 import { fromUtf8Lenient, toUtf8 } from '../../base/text.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { ExecutionPromise } from '../../simulator/checkers/executions.ts'
 import { type Attempt, checkProgress } from '../../simulator/checkers/progress.ts'
 import type { Programs } from '../../simulator/running/virtual-child.ts'

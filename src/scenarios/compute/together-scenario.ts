@@ -7,10 +7,10 @@
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import { Run } from '../../services/compute/interface.ts'
-import { runName } from '../../services/durable/module-code.ts'
-import { waitingPrograms } from '../../services/compute/together/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { Run } from '../../compute/interface.ts'
+import { runName } from '../../work/model/module-code.ts'
+import { waitingPrograms } from '../../compute/together/inspect.ts'
+import type { System } from '../../system/system.ts'
 import type { Programs } from '../../simulator/running/virtual-child.ts'
 import { abortAfter, persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 

@@ -10,7 +10,7 @@ import { whenAborted } from '../../base/signal.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { wholeNumber } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { ProgramProcess } from '../../simulator/running/virtual-child.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 

@@ -3,12 +3,12 @@ import { address, incarnation, memberId } from '../../base/identifiers.ts'
 import { type Signal, signalSource } from '../../base/signal.ts'
 import { defineService } from '../../kernel/service.ts'
 import type { ExitStatus } from '../../platform/processes.ts'
-import { copyVariable } from '../../services/compute/keeper/interface.ts'
-import { readyPrefix, type ReadyRow, type StartProgram } from '../../services/compute/keeper/server.ts'
-import { MemberService, memberServiceName } from '../../services/members/status/interface.ts'
-import type { System } from '../../services/system.ts'
+import { copyVariable } from '../../compute/keeper/interface.ts'
+import { readyPrefix, type ReadyRow, type StartProgram } from '../../compute/keeper/server.ts'
+import { MemberService, memberServiceName } from '../../core/members/status/interface.ts'
+import type { System } from '../../system/system.ts'
 import { persistently, tolerate } from '../../simulator/runs/system-run.ts'
-import { encodeRow } from '../../store/row-formats.ts'
+import { encodeRow } from '../../core/store/row-formats.ts'
 
 type Contracts = NonNullable<ReadyRow['contracts']>
 type Started = Awaited<ReturnType<StartProgram>>

@@ -6,8 +6,8 @@
  * rounds fail r members in the middle of a burst, often the sequencer, and nothing may be lost. With r = 0 they fail one,
  * and only what that one has delivered may be lost.
  */
-import type { JoinedGroup } from '../../services/coordination/groups/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { JoinedGroup } from '../../coordination/groups/interface.ts'
+import type { System } from '../../system/system.ts'
 import { scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 import type { Violation } from '../../simulator/scenario.ts'
 

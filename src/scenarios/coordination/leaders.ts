@@ -5,8 +5,8 @@
  * A leader acts whenever its signal has not aborted. Terms may overlap only under faults that keep a member from noticing
  * the end of its lease in time; their tokens differ in any case.
  */
-import type { Leader, Term } from '../../services/coordination/leaders/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { Leader, Term } from '../../coordination/leaders/interface.ts'
+import type { System } from '../../system/system.ts'
 import { checkExclusion, type Tenure } from '../../simulator/checkers/check-exclusion.ts'
 import type { Fault } from '../../simulator/faults/fault.ts'
 import { abortAfter, scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'

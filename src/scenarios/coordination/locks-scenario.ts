@@ -5,8 +5,8 @@
  * afterwards that the lease still exists. Valid uses must exclude each other, and a store that checks tokens must accept
  * their writes. The others may do anything, except get a write accepted out of order.
  */
-import type { Hold, SystemSemaphore } from '../../services/coordination/locks/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { Hold, SystemSemaphore } from '../../coordination/locks/interface.ts'
+import type { System } from '../../system/system.ts'
 import { checkExclusion, type StoreWrite, type Tenure } from '../../simulator/checkers/check-exclusion.ts'
 import type { Counts } from '../../simulator/result-counts.ts'
 import type { MemberScenarioOptions } from '../../simulator/members/world.ts'

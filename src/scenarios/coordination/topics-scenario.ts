@@ -9,8 +9,8 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { signalSource } from '../../base/signal.ts'
 import { checked, wholeNumber } from '../../kernel/schemas.ts'
-import type { System } from '../../services/system.ts'
-import { defineTopic } from '../../services/coordination/topics/interface.ts'
+import type { System } from '../../system/system.ts'
+import { defineTopic } from '../../coordination/topics/interface.ts'
 import { abortAfter, scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
 const Events = defineTopic('events', wholeNumber())

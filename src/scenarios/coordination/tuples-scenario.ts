@@ -5,8 +5,8 @@
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { objectOf, oneOf, wholeNumber } from '../../kernel/schemas.ts'
-import type { TupleSpace } from '../../services/coordination/tuples/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { TupleSpace } from '../../coordination/tuples/interface.ts'
+import type { System } from '../../system/system.ts'
 import { scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
 
 const Item = objectOf({ kind: oneOf('task', 'result'), number: wholeNumber(), lane: wholeNumber() })

@@ -7,8 +7,8 @@
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { checked, finiteNumber, objectOf, oneOf, type Schema, text } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
-import type { ObjectHandlers, ObjectServeOptions } from '../../services/durable/objects/client.ts'
-import type { System } from '../../services/system.ts'
+import type { ObjectHandlers, ObjectServeOptions } from '../../work/objects/client.ts'
+import type { System } from '../../system/system.ts'
 import { pick } from '../../simulator/random-streams.ts'
 import { persistently } from '../../simulator/runs/system-run.ts'
 

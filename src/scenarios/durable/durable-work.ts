@@ -10,8 +10,8 @@ import { messageOf } from '../../base/thrown.ts'
 import { text } from '../../kernel/schemas.ts'
 import { sleep } from '../../kernel/sleep.ts'
 import type { Clock } from '../../platform/clock.ts'
-import type { Step, StepOptions } from '../../services/durable/replay/step.ts'
-import { inlineBytesMax } from '../../services/contents/interface.ts'
+import type { Step, StepOptions } from '../../work/replay/step.ts'
+import { inlineBytesMax } from '../../core/contents/interface.ts'
 
 export const parts = [
   'plain',

@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { checkRuns, type Sighting } from './durable-checks.ts'
 import {

@@ -7,9 +7,9 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import type { RunEvent } from '../../services/durable/run-types.ts'
-import { runOf, type StepContext } from '../../services/durable/replay/step.ts'
-import type { System } from '../../services/system.ts'
+import type { RunEvent } from '../../work/run-types.ts'
+import { runOf, type StepContext } from '../../work/replay/step.ts'
+import type { System } from '../../system/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { abortAfter, persistently, scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
 

@@ -3,8 +3,8 @@
  * incident occurs. The director knows which executions the incident may interrupt, so it can check limits, order,
  * fairness and progress.
  */
-import { defineWork } from '../../services/durable/work/interface.ts'
-import type { System } from '../../services/system.ts'
+import { defineWork } from '../../work/functions/interface.ts'
+import type { System } from '../../system/system.ts'
 import type { World } from '../../simulator/members/world.ts'
 import { pick } from '../../simulator/random-streams.ts'
 

@@ -5,8 +5,8 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { wholeNumber } from '../../kernel/schemas.ts'
-import { moveRuns, recordMove, runsOfModule } from '../../services/durable/runs/read/inspect.ts'
-import type { System } from '../../services/system.ts'
+import { moveRuns, recordMove, runsOfModule } from '../../work/runs/read/inspect.ts'
+import type { System } from '../../system/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 

@@ -6,8 +6,8 @@
  */
 import { messageOf } from '../../base/thrown.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import { objectKeyOf } from '../../services/durable/objects/client.ts'
-import type { System } from '../../services/system.ts'
+import { objectKeyOf } from '../../work/objects/client.ts'
+import type { System } from '../../system/system.ts'
 import type { Counts } from '../../simulator/result-counts.ts'
 import { pick } from '../../simulator/random-streams.ts'
 import type { Scenario } from '../../simulator/scenario.ts'

@@ -8,8 +8,8 @@
  * lost its member may repeat a step, so it counts from the first time that it began to the first time that it ended.
  */
 import { assert } from '../../base/assert.ts'
-import type { Planned, Schedule } from '../../services/durable/schedules/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { Planned, Schedule } from '../../work/schedules/interface.ts'
+import type { System } from '../../system/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { scenarioFactory, persistently, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 

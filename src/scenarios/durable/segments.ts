@@ -8,8 +8,8 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { sleep } from '../../kernel/sleep.ts'
-import type { StartOptions } from '../../services/durable/runs/client.ts'
-import type { System } from '../../services/system.ts'
+import type { StartOptions } from '../../work/runs/client.ts'
+import type { System } from '../../system/system.ts'
 import type { ModuleSurroundings } from '../../simulator/running/virtual-worker.ts'
 import { persistently, scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
 

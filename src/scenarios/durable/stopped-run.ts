@@ -1,6 +1,6 @@
 /** Stops a run without code that fails. Only an owner may stop a run, so it is written as if it had one. */
 import type { Address } from '../../base/identifiers.ts'
-import { enter, noChange, type RunChange, type StoredRun, updateOf } from '../../services/durable/runs/client.ts'
+import { enter, noChange, type RunChange, type StoredRun, updateOf } from '../../work/runs/client.ts'
 
 export function stoppingOf(run: StoredRun, message: string): RunChange {
   // An attempt whose answer was lost may have stopped it.

@@ -7,9 +7,9 @@
  * and the fourth is in `fleet.ts`.
  */
 import { recoverWith } from '../../base/cardumen-error.ts'
-import type { StartOptions } from '../../services/durable/runs/client.ts'
-import { defineWork, type ServedWork } from '../../services/durable/work/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { StartOptions } from '../../work/runs/client.ts'
+import { defineWork, type ServedWork } from '../../work/functions/interface.ts'
+import type { System } from '../../system/system.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 import { Fleet, incidents } from './fleet.ts'
 

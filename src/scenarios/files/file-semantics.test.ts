@@ -2,7 +2,7 @@
 import { it } from 'node:test'
 import { slow } from '../../../test/support/effort.ts'
 import { CardumenError, type Executed, isCardumenError } from '../../base/cardumen-error.ts'
-import type { OpenFileOptions } from '../../services/files/access/interface.ts'
+import type { OpenFileOptions } from '../../files/storage/access/interface.ts'
 import { pairEvents } from '../../simulator/checkers/read-history.ts'
 import { checkLinearizable } from '../../simulator/checkers/linearizable.ts'
 import { register } from '../../simulator/checkers/models/register-model.ts'

@@ -9,9 +9,9 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { isDigest } from '../../platform/content-files.ts'
-import { allWantedCopies, collect, repair, setGraceMs } from '../../services/files/client.ts'
-import { blockBytes } from '../../services/members/content-operations.ts'
-import type { System } from '../../services/system.ts'
+import { allWantedCopies, collect, repair, setGraceMs } from '../../files/storage/client.ts'
+import { blockBytes } from '../../core/members/content-operations.ts'
+import type { System } from '../../system/system.ts'
 import { scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
 const graceMs = 2_000

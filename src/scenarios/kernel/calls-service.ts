@@ -7,7 +7,7 @@ import { equalBytes } from '../../base/bytes.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { bytes, objectOf, text, wholeNumber } from '../../kernel/schemas.ts'
 import { defineService, type Handlers } from '../../kernel/service.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { textHash } from '../../simulator/digest.ts'
 import { ExecutionLedger } from '../compute/execution-ledger.ts'
 

@@ -8,7 +8,7 @@
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { defineService } from '../../kernel/service.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { memberScenario } from '../../simulator/members/member-scenario.ts'
 import type { World } from '../../simulator/members/world.ts'
 import type { Scenario } from '../../simulator/scenario.ts'

@@ -11,7 +11,7 @@ import { type Address, incarnationOf, memberOf } from '../../base/identifiers.ts
 import { text } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
 import type { Served } from '../../kernel/serving.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { scenarioFactory, SystemRun } from '../../simulator/runs/system-run.ts'
 
 const names = ['fish', 'bird', 'beast'] as const

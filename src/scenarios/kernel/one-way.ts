@@ -9,7 +9,7 @@
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { objectOf, text, truth, wholeNumber } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 import { ExecutionLedger } from '../compute/execution-ledger.ts'
 

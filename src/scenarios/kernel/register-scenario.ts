@@ -6,7 +6,7 @@
  * have been committed, so it counts as unknown, as does one whose server died.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { pairEvents } from '../../simulator/checkers/read-history.ts'
 import { checkLinearizable } from '../../simulator/checkers/linearizable.ts'
 import { kv } from '../../simulator/checkers/models/kv-model.ts'

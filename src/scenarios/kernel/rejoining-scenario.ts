@@ -8,10 +8,10 @@
 import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { wholeNumber } from '../../kernel/schemas.ts'
 import { defineService } from '../../kernel/service.ts'
-import type { SystemLock } from '../../services/coordination/locks/interface.ts'
-import { defineTopic } from '../../services/coordination/topics/interface.ts'
-import { defineWork } from '../../services/durable/work/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { SystemLock } from '../../coordination/locks/interface.ts'
+import { defineTopic } from '../../coordination/topics/interface.ts'
+import { defineWork } from '../../work/functions/interface.ts'
+import type { System } from '../../system/system.ts'
 import { scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
 const Echo = defineService('echo', { echo: { input: wholeNumber(), output: wholeNumber(), idempotent: true } })

@@ -10,7 +10,7 @@ import type { Capability } from '../../kernel/capabilities/capability.ts'
 import { rights } from '../../kernel/capabilities/rights.ts'
 import { text } from '../../kernel/schemas.ts'
 import { type CallContext, defineService, type Handlers } from '../../kernel/service.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 
 const charactersMax = 200
 

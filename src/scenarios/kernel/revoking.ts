@@ -13,7 +13,7 @@ import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { Capability, type Restriction } from '../../kernel/capabilities/capability.ts'
 import { allRights, rights } from '../../kernel/capabilities/rights.ts'
 import type { Served } from '../../kernel/serving.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import {
   allows,
   type Given,

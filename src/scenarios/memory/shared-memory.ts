@@ -9,9 +9,9 @@
  * all is calm, these two are killed and a writer leaves without time to drain, which must lose nothing.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
-import { ownersOfUnflushed } from '../../services/memory/inspect.ts'
-import type { Region, RegionAccess, Segment } from '../../services/memory/interface.ts'
-import type { System } from '../../services/system.ts'
+import { ownersOfUnflushed } from '../../files/memory/inspect.ts'
+import type { Region, RegionAccess, Segment } from '../../files/memory/interface.ts'
+import type { System } from '../../system/system.ts'
 import { pairEvents } from '../../simulator/checkers/read-history.ts'
 import { checkLinearizable } from '../../simulator/checkers/linearizable.ts'
 import { kv } from '../../simulator/checkers/models/kv-model.ts'

@@ -3,8 +3,8 @@
  * The mount must show that at once, or within 31 seconds if only a file's record or capability has changed.
  */
 import { Standard } from '../../kernel/standard/standard-service.ts'
-import { errnoOf } from '../../services/mount/client.ts'
-import type { System } from '../../services/system.ts'
+import { errnoOf } from '../../files/mount/client.ts'
+import type { System } from '../../system/system.ts'
 import { pick } from '../../simulator/random-streams.ts'
 import { mounts, type Program, type Setting, takeoverMs, type Workload } from './mount-workload.ts'
 

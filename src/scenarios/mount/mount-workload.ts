@@ -1,10 +1,10 @@
 /** What the scenario `mount` shares with its workloads. Paths begin at the home folder, which both mounts show. */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { messageOf } from '../../base/thrown.ts'
-import type { Files } from '../../services/files/interface.ts'
-import { Refusal } from '../../services/mount/client.ts'
-import type { Caller } from '../../services/mount/interface.ts'
-import type { System } from '../../services/system.ts'
+import type { Files } from '../../files/storage/interface.ts'
+import { Refusal } from '../../files/mount/client.ts'
+import type { Caller } from '../../files/mount/interface.ts'
+import type { System } from '../../system/system.ts'
 import type { World } from '../../simulator/members/world.ts'
 import type { Descriptor, VirtualKernel } from './virtual-kernel.ts'
 

@@ -3,7 +3,7 @@
  * these steps. Under a lock, that prefix never grows once the next program has the lock.
  */
 import { whileMember } from '../../kernel/membership.ts'
-import type { Files } from '../../services/files/interface.ts'
+import type { Files } from '../../files/storage/interface.ts'
 import { judgeAdditions, tokenOf, tokensIn } from './written-tokens.ts'
 import type { Descriptor } from './virtual-kernel.ts'
 import { expectNone, type Program, type Setting, type TextsOf, type Workload } from './mount-workload.ts'

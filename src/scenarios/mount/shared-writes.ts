@@ -1,5 +1,5 @@
 /** Both mounts write the same files. The bytes of every `write` that has succeeded are in the file, or in a named conflict. */
-import type { Files } from '../../services/files/interface.ts'
+import type { Files } from '../../files/storage/interface.ts'
 import { judgeAdditions, judgeRewrites, tokenBytes, tokenOf } from './written-tokens.ts'
 import { expectNone, mounts, type Setting, type TextsOf, tolerateInMount, type Workload } from './mount-workload.ts'
 

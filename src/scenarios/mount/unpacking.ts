@@ -3,8 +3,8 @@
  * In half of the rounds the other mount must see each change at its next `open`, and may then make the next one.
  */
 import { messageOf } from '../../base/thrown.ts'
-import { type Files, folderModeDefault, permissionsOf } from '../../services/files/interface.ts'
-import { errnoOf } from '../../services/mount/client.ts'
+import { type Files, folderModeDefault, permissionsOf } from '../../files/storage/interface.ts'
+import { errnoOf } from '../../files/mount/client.ts'
 import { pick } from '../../simulator/random-streams.ts'
 import { mounts, type Program, type Setting, takeoverMs, type Workload } from './mount-workload.ts'
 

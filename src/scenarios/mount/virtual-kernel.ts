@@ -1,5 +1,5 @@
 /**
- * Drives a mount by paths, as Linux does through `src/node/mount/file-system.ts`. It works on any `System`.
+ * Drives a mount by paths, as Linux does through `src/files/node/mount/file-system.ts`. It works on any `System`.
  *
  * Like Linux, it caches names for as long as the mount allows, looks a path up again after ESTALE, and locks an inode
  * while it changes it. It caches neither attributes nor pages, checks no modes, and follows no symbolic links.
@@ -21,9 +21,9 @@ import {
   MountedFiles,
   Refusal,
   sizeOf,
-} from '../../services/mount/client.ts'
-import type { Caller, MountEvents, SpoolFolder } from '../../services/mount/interface.ts'
-import type { System } from '../../services/system.ts'
+} from '../../files/mount/client.ts'
+import type { Caller, MountEvents, SpoolFolder } from '../../files/mount/interface.ts'
+import type { System } from '../../system/system.ts'
 
 /** As in `node:fs`. */
 type OpenFlags = 'r' | 'r+' | 'w' | 'wx' | 'a'

@@ -1,5 +1,5 @@
 /** The spool of one machine, in memory. Give the same one to each of its mounts in turn: it keeps every byte through a kill. */
-import type { Journal, SpoolFolder } from '../../services/mount/interface.ts'
+import type { Journal, SpoolFolder } from '../../files/mount/interface.ts'
 
 export class VirtualSpool implements SpoolFolder {
   readonly path = 'the virtual spool'

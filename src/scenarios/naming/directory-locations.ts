@@ -5,7 +5,7 @@
  * one starts.
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { World } from '../../simulator/members/world.ts'
 import { persistently } from '../../simulator/runs/system-run.ts'
 

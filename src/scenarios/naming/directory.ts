@@ -8,7 +8,7 @@
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import type { Directory } from '../../services/naming/directory/client.ts'
+import type { Directory } from '../../core/naming/directory/client.ts'
 import { pairEvents } from '../../simulator/checkers/read-history.ts'
 import { checkLinearizable } from '../../simulator/checkers/linearizable.ts'
 import { absent, besides, type Change, directoryModel, done, exists, shownOf } from './directory-model.ts'

@@ -6,9 +6,9 @@
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Capability } from '../../kernel/capabilities/capability.ts'
-import { ConnectionService, NetworkService, type TcpSocket } from '../../services/network/interface.ts'
-import { NetworkServer } from '../../services/network/server.ts'
-import type { System } from '../../services/system.ts'
+import { ConnectionService, NetworkService, type TcpSocket } from '../../compute/network/interface.ts'
+import { NetworkServer } from '../../compute/network/server.ts'
+import type { System } from '../../system/system.ts'
 import { persistently, scenarioFactory, SystemRun, tolerate } from '../../simulator/runs/system-run.ts'
 
 const idleMs = 30_000

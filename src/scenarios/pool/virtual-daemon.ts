@@ -1,5 +1,5 @@
 /**
- * A daemon for simulated worlds. It serves the real work of programs, and stands in for `src/node/detached/attempt-supervisor.ts`.
+ * A daemon for simulated worlds. It serves the real work of programs, and stands in for `src/compute/node/detached/attempt-supervisor.ts`.
  * Its executable is a function, which the real `TimeSlices` stops and continues.
  *
  * The world needs `findsExecutables`, and `daemonRoles` for the members that are daemons.
@@ -9,7 +9,7 @@ import { type Signal, signalSource } from '../../base/signal.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { type MemberRole } from '../../kernel/member-role.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
-import { programs } from '../../services/detached/client.ts'
+import { programs } from '../../compute/detached/client.ts'
 import {
   type Line,
   type Outcome,
@@ -19,9 +19,9 @@ import {
   supervisorName,
   SupervisorService,
   workName,
-} from '../../services/detached/interface.ts'
-import { type Amounts, TimeSlices } from '../../services/pool/client.ts'
-import type { System } from '../../services/system.ts'
+} from '../../compute/detached/interface.ts'
+import { type Amounts, TimeSlices } from '../../compute/pool/client.ts'
+import type { System } from '../../system/system.ts'
 import { persistently, tolerate } from '../../simulator/runs/system-run.ts'
 
 /** What a host offers by default. */

@@ -30,7 +30,7 @@ import type {
   WatchBatch,
   WatchOptions,
 } from '../../platform/engine.ts'
-import { KeyedRunStore } from '../../platform/keyed-runs/keyed-run-store.ts'
+import { KeyedRunStore } from '../../run-store/keyed-runs/keyed-run-store.ts'
 import { Connection, type Reply } from './engine-connection.ts'
 import { type EngineClient, LeaseRecord } from './lease-record.ts'
 import type { LeasedStore, LeaseTable } from './lease-table.ts'

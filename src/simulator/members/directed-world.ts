@@ -7,7 +7,7 @@
 import { checkNumber, checkOptionNames } from '../../base/option-checks.ts'
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import type { Random } from '../../base/random.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import { HistoryRecorder } from '../checkers/history-recorder.ts'
 import { checkScript, memberFaultKinds } from '../faults/check-script.ts'
 import { type Fault, hostFaultKinds, isOfKind } from '../faults/fault.ts'

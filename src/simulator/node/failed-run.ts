@@ -15,7 +15,7 @@ import type { Failure } from '../search/seeds.ts'
 import { shrink } from '../search/shrink.ts'
 import { traced } from '../search/traced.ts'
 import { encodeTrace } from '../traces/saved-trace.ts'
-import { stateFolderOf } from '../../node/local/state-folder.ts'
+import { stateFolderOf } from '../../core/node/local/state-folder.ts'
 import { commandWord, shellWord } from '../../os/command-word.ts'
 import { pathFromTrace } from './scenario-files.ts'
 

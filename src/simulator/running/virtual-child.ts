@@ -11,8 +11,8 @@ import type { ChildProcess, ExitStatus, ProcessEvents, ProcessSpec, Relay } from
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { toUtf8 } from '../../base/text.ts'
 import { messageOf } from '../../base/thrown.ts'
-import { userSystemOf } from '../../services/compute/user-processes/client.ts'
-import type { UserSystem } from '../../services/compute/user-processes/interface.ts'
+import { userSystemOf } from '../../compute/user-processes/client.ts'
+import type { UserSystem } from '../../compute/user-processes/interface.ts'
 import { PartClock } from './part-clock.ts'
 
 /** Programs by URL or by the end of their module's path. */

@@ -19,9 +19,9 @@ import type {
   WorkerExit,
 } from '../../platform/workers.ts'
 import { jobsPerWorkerMax } from '../../platform/workers.ts'
-import { decodeMessage, encodeMessage, historyOf, type ToReplayer } from '../../platform/execution-messages.ts'
-import { executionOf, type ThreadExecution } from '../../services/durable/replay/first-call.ts'
-import type { Replayer } from '../../services/durable/replay/replayer.ts'
+import { decodeMessage, encodeMessage, historyOf, type ToReplayer } from '../../work/model/execution-messages.ts'
+import { executionOf, type ThreadExecution } from '../../work/replay/first-call.ts'
+import type { Replayer } from '../../work/replay/replayer.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { assert } from '../../base/assert.ts'
 import { functionUnknown, moduleFailed } from '../../base/module-errors.ts'
@@ -37,12 +37,12 @@ import {
   refusedAnswer,
   thrownAnswer,
 } from '../../platform/job-replies.ts'
-import { calledStepIfAny, type Step, withSystem } from '../../services/durable/replay/step.ts'
-import { WarmRuns } from '../../services/durable/replay/warm-runs.ts'
+import { calledStepIfAny, type Step, withSystem } from '../../work/replay/step.ts'
+import { WarmRuns } from '../../work/replay/waiting/warm-runs.ts'
 import { PartClock } from './part-clock.ts'
 import { listed, registeredUnder } from './registered.ts'
-import type { System } from '../../services/system.ts'
-import { lent } from '../../services/lent-system.ts'
+import type { System } from '../../system/system.ts'
+import { lent } from '../../system/lent-system.ts'
 
 /** Creates the exports of a simulated module, for each thread that loads it. */
 export type ModuleFactory = (surroundings: ModuleSurroundings) => ModuleExports | Promise<ModuleExports>

@@ -7,7 +7,7 @@
 import { assert } from '../../base/assert.ts'
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { signalSource } from '../../base/signal.ts'
-import type { System } from '../../services/system.ts'
+import type { System } from '../../system/system.ts'
 import type { HistoryRecorder } from '../checkers/history-recorder.ts'
 import { countIn, type Counts } from '../result-counts.ts'
 import { repeatOn } from '../members/clients.ts'

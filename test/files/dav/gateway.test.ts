@@ -21,8 +21,8 @@ import {
   serveDav,
   type ServedHttp,
 } from '../../../src/http.ts'
-import { exportFolder } from '../../../src/node/export/export-folder.ts'
-import { FileService } from '../../../src/services/files/interface.ts'
+import { exportFolder } from '../../../src/files/node/export/export-folder.ts'
+import { FileService } from '../../../src/files/storage/interface.ts'
 import { Sandbox } from '../../cli/fixtures/sandbox.ts'
 import { slow } from '../../support/effort.ts'
 import { until } from '../../support/until.ts'

@@ -15,7 +15,7 @@ import { openPostgresEngine, type PostgresEngine } from '../../../src/engines/po
 import { channelPrefix } from '../../../src/engines/postgres/runs/run-wake-hashes.ts'
 import { SocketPort } from '../../../src/engines/postgres/pooler/socket-port.ts'
 import { trimLog } from '../../../src/engines/postgres/keys/postgres-watches.ts'
-import { poolerLocationOf } from '../../../src/node/hosts/pooler-location.ts'
+import { poolerLocationOf } from '../../../src/core/node/hosts/pooler-location.ts'
 import { isAlive } from '../../cli/fixtures/sandbox.ts'
 import { engineConformance, type MakeEngines } from '../../conformance/engine.ts'
 import { runStoreConformance } from '../../conformance/run-store.ts'

@@ -19,7 +19,7 @@ import {
 import type { Address } from '../../../src/base/identifiers.ts'
 import { linkKind } from '../../../src/base/frames/frame.ts'
 import { FrameReader } from '../../../src/base/frames/frame-reader.ts'
-import { hostCrypto } from '../../../src/node/platform/host-crypto.ts'
+import { hostCrypto } from '../../../src/core/node/platform/host-crypto.ts'
 import type { LinkMember, Site } from './link-member.ts'
 
 const deadlineMs = 60_000

@@ -1,8 +1,8 @@
 /** A site whose members talk over real sockets of this machine, and that cleans up after itself. */
 import { rm } from 'node:fs/promises'
 import type { TestContext } from 'node:test'
-import { openHostNetwork } from '../../../src/node/hosts/host-network.ts'
-import { UnixTcpNetwork } from '../../../src/node/platform/unix-tcp-network.ts'
+import { openHostNetwork } from '../../../src/core/node/hosts/host-network.ts'
+import { UnixTcpNetwork } from '../../../src/core/node/platform/unix-tcp-network.ts'
 import { temporaryFolder } from '../../support/temporary-folder.ts'
 import { Site } from './link-member.ts'
 import { testHost } from './test-hosts.ts'

@@ -7,10 +7,10 @@ import {
   type Credentials,
   issueIntermediate,
   type Subject,
-} from '../../../src/node/hosts/certificates.ts'
-import { hostFormat, writeHostFile } from '../../../src/node/hosts/host-file.ts'
-import type { NetworkHost } from '../../../src/node/hosts/host-network.ts'
-import { stateFolderOf } from '../../../src/node/local/state-folder.ts'
+} from '../../../src/core/node/hosts/certificates.ts'
+import { hostFormat, writeHostFile } from '../../../src/core/node/hosts/host-file.ts'
+import type { NetworkHost } from '../../../src/core/node/hosts/host-network.ts'
+import { stateFolderOf } from '../../../src/core/node/local/state-folder.ts'
 
 export const authority = createAuthority({ name: 'system-under-test' })
 

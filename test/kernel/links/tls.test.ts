@@ -7,15 +7,15 @@ import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { linkKind } from '../../../src/base/frames/frame.ts'
 import { encodeHello } from '../../../src/kernel/links/handshake.ts'
 import { openingsMax } from '../../../src/kernel/links/links.ts'
-import { rawKey } from '../../../src/node/platform/host-crypto.ts'
+import { rawKey } from '../../../src/core/node/platform/host-crypto.ts'
 import {
   createAuthority,
   type Credentials,
   issueIntermediate,
   issueLeaf,
-} from '../../../src/node/hosts/certificates.ts'
-import { openHostNetwork } from '../../../src/node/hosts/host-network.ts'
-import { listenOnHost } from '../../../src/node/hosts/listen-on-host.ts'
+} from '../../../src/core/node/hosts/certificates.ts'
+import { openHostNetwork } from '../../../src/core/node/hosts/host-network.ts'
+import { listenOnHost } from '../../../src/core/node/hosts/listen-on-host.ts'
 import type { Certification, Connection, Network } from '../../../src/platform/network.ts'
 import { slow } from '../../support/effort.ts'
 import { until } from '../../support/until.ts'

@@ -55,7 +55,7 @@ describe('the simulator in a browser', withBrowser, () => {
     assert.deepEqual(complaints, [])
     const paths = requests.map((request) => new URL(request).pathname)
     const allowed =
-      /^\/(?:$|src\/(?:base|protocols|platform|kernel|store|services|simulator|scenarios|lab)\/|test\/simulator\/pages\/fixtures\/|node_modules\/(?:msgpackr|@noble|croner)\/)/
+      /^\/(?:$|src\/(?:base|protocols|platform|run-store|kernel|core|coordination|work|files|compute|system|simulator|scenarios|lab)\/(?!node\/)|test\/simulator\/pages\/fixtures\/|node_modules\/(?:msgpackr|@noble|croner)\/)/
     assert.ok(paths.includes('/src/kernel/member.ts'))
     assert.deepEqual(
       paths.filter((path) => !allowed.test(path)),

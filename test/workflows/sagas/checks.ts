@@ -4,7 +4,7 @@
  *
  * A product that reported every effect and refused every retry would pass that, so the other checks say when it may do neither.
  */
-import type { RunDescription, RunSummary, UnchangedRun } from '../../../src/services/durable/run-types.ts'
+import type { RunDescription, RunSummary, UnchangedRun } from '../../../src/work/run-types.ts'
 import { type Effect, isOverdue, type SagaLedger } from './ledger.ts'
 import { type Action, flat, hasPart, labelled, type Part, type Saga } from './programs.ts'
 import type { SagaResult } from './source.ts'

@@ -1,9 +1,9 @@
 /** The outside world of a saga. It executes bodies and undos, and notes each broken rule. The result of a body is its key. */
 import { sleep } from '../../../src/kernel/sleep.ts'
-import { step } from '../../../src/node/jobs/imported-step.ts'
+import { step } from '../../../src/work/node/imported-step.ts'
 import type { Clock } from '../../../src/platform/clock.ts'
-import type { StepContext } from '../../../src/services/durable/replay/step.ts'
-import type { OwedUndo } from '../../../src/services/durable/run-types.ts'
+import type { StepContext } from '../../../src/work/replay/step.ts'
+import type { OwedUndo } from '../../../src/work/run-types.ts'
 import type { Violation } from '../../../src/simulator/scenario.ts'
 import { type Body, overdueBody } from './programs.ts'
 import { type SagaResult, sleepMs } from './source.ts'

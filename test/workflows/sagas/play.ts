@@ -2,15 +2,9 @@
 import { isCardumenError } from '../../../src/base/cardumen-error.ts'
 import { messageOf } from '../../../src/base/thrown.ts'
 import type { Engine } from '../../../src/platform/engine.ts'
-import type {
-  RunDescription,
-  RunHandle,
-  StartedRun,
-  StartOptions,
-  UnchangedRun,
-} from '../../../src/services/durable/run-types.ts'
-import { defineWork } from '../../../src/services/durable/work/interface.ts'
-import type { System } from '../../../src/services/system.ts'
+import type { RunDescription, RunHandle, StartedRun, StartOptions, UnchangedRun } from '../../../src/work/run-types.ts'
+import { defineWork } from '../../../src/work/functions/interface.ts'
+import type { System } from '../../../src/system/system.ts'
 import { memberScenario } from '../../../src/simulator/members/member-scenario.ts'
 import type { World } from '../../../src/simulator/members/world.ts'
 import { nodeSurroundings } from '../../../src/simulator/node/surroundings.ts'

@@ -4,8 +4,8 @@
  */
 import { decodeCopy } from '../../../src/base/codec/codec.ts'
 import type { Engine } from '../../../src/platform/engine.ts'
-import { readableJournal } from '../../../src/services/durable/runs/state/run-parts.ts'
-import { readRun } from '../../../src/services/durable/runs/state/rows.ts'
+import { readableJournal } from '../../../src/work/runs/state/run-parts.ts'
+import { readRun } from '../../../src/work/runs/state/rows.ts'
 import { play } from './play.ts'
 import type { Saga } from './programs.ts'
 

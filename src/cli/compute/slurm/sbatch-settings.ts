@@ -6,8 +6,8 @@
  * several hosts an MPI gang.
  */
 import { arrayIndicesOf, type SlurmJob } from '../../../platform/slurm-job.ts'
-import { executableMsMax } from '../../../services/compute/interface.ts'
-import type { Amounts } from '../../../services/pool/client.ts'
+import { executableMsMax } from '../../../compute/interface.ts'
+import type { Amounts } from '../../../compute/pool/client.ts'
 import { cannotObey, type Directives, megabytesOf, timeLimitMsOf } from './sbatch-lines.ts'
 
 const warningSecondsDefault = 60

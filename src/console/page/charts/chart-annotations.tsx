@@ -1,6 +1,6 @@
 /** How deaths and deployments are shown: their signs and labels in a chart, and their table. */
 import type { JSX } from 'preact'
-import type { Mark } from '../../../services/members/history-rows.ts'
+import type { Mark } from '../../../core/members/history-rows.ts'
 import { parameter } from '../page-address.ts'
 import { terms, time, words } from '../page-language.ts'
 import { MemberLink, Table, Text, visible } from '../page-elements.tsx'

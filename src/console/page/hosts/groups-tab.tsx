@@ -1,6 +1,6 @@
 /** The process groups, and the members of the one that `id` selects, each with the view that it has reached. */
 import type { JSX } from 'preact'
-import type { InspectedMember } from '../../../services/coordination/groups/inspect.ts'
+import type { InspectedMember } from '../../../coordination/groups/inspect.ts'
 import { parameter } from '../page-address.ts'
 import { type ResultOf, useQuery, useSteady } from '../api.ts'
 import { counted, number, terms, words } from '../page-language.ts'

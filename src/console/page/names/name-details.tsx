@@ -1,6 +1,6 @@
 /** The selected name: its row, what its object says, its capabilities, and the forms that narrow and revoke them. */
 import type { JSX } from 'preact'
-import { columnNames } from '../../../services/naming/column-names.ts'
+import { columnNames } from '../../../core/naming/column-names.ts'
 import type { ShownRow } from '../../names/name-rows.ts'
 import { rightsText } from '../../../kernel/capabilities/rights.ts'
 import { type Answer, type ResultOf, useQuery } from '../api.ts'

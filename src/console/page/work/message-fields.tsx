@@ -1,7 +1,7 @@
 /** The form for a message to runs. It shows what they await, since an operator does not have their code at hand. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { AwaitedMessage } from '../../../services/durable/run-types.ts'
+import type { AwaitedMessage } from '../../../work/run-types.ts'
 import { Text } from '../page-elements.tsx'
 import { words } from '../page-language.ts'
 import { runWords } from './run-words.tsx'

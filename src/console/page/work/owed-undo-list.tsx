@@ -1,6 +1,6 @@
 /** The undos that runs owe: the notice above the list, and the table in the card of a run. */
 import type { JSX } from 'preact'
-import type { OwedUndo } from '../../../services/durable/run-types.ts'
+import type { OwedUndo } from '../../../work/run-types.ts'
 import { ask, type ResultOf } from '../api.ts'
 import { words } from '../page-language.ts'
 import { type Column, Link, Table, Said } from '../page-elements.tsx'

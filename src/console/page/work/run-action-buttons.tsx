@@ -1,7 +1,7 @@
 /** The buttons that change runs: one, the ticked ones, a group, or all that match. */
 import type { ComponentChildren, JSX } from 'preact'
 import { useLayoutEffect } from 'preact/hooks'
-import type { AwaitedMessage } from '../../../services/durable/run-types.ts'
+import type { AwaitedMessage } from '../../../work/run-types.ts'
 import type { RunAction } from '../../work/run-actions.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { counted, words } from '../page-language.ts'

@@ -1,6 +1,6 @@
 /** The texts and signs that the list of runs and the card of one run share. */
 import type { JSX } from 'preact'
-import { awaitedIn, type RunSummary } from '../../../services/durable/run-types.ts'
+import { awaitedIn, type RunSummary } from '../../../work/run-types.ts'
 import { counted, number, words } from '../page-language.ts'
 import { Badge, type Tone } from '../page-elements.tsx'
 

@@ -1,7 +1,7 @@
 /** The tab Runs: counts by state, which also filter; failures by error; the list; and changes of a selection. */
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { type AwaitedMessage, awaitedIn } from '../../../services/durable/run-types.ts'
+import { type AwaitedMessage, awaitedIn } from '../../../work/run-types.ts'
 import type { RunFilter } from '../../work/run-matches.ts'
 import { addressOf, adjust, parameter } from '../page-address.ts'
 import { ask, type ResultOf, useQuery, useSteady } from '../api.ts'

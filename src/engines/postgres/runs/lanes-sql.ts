@@ -3,7 +3,7 @@
  *
  * A *lane* has the runs of a queue that differ in nothing but their group and age: they have one module, route and
  * *rank* (whether they have a slot, and their priority), and are all ready or all waiting. A lane's row is rarely
- * written. No run or head is before its floor. A lane of `src/platform/claims/lines.ts` is wider: it has all ranks and states.
+ * written. No run or head is before its floor. A lane of `src/run-store/claims/lines.ts` is wider: it has all ranks and states.
  *
  * A lane without groups is read straight from the index of the runs. In a grouped lane, each group has a *line* of runs
  * and a *head*, which names the first of them and the group's place. The head of an empty line has no age. Each head

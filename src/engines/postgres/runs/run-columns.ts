@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { compareCodePoints } from '../../../base/text.ts'
-import { isInLine } from '../../../platform/claims/lines.ts'
+import { isInLine } from '../../../run-store/claims/lines.ts'
 import type { Claimed, PartName, RunEntry, RunFacts, RunPart, RunPut } from '../../../platform/run-store.ts'
 import { Fields, recordsOf } from '../connection/binary-records.ts'
 import { packBytes, type Packer, packInt } from '../connection/packer.ts'

@@ -6,7 +6,7 @@ import { ints } from '../system/binary-values.ts'
 import { type Claim, type Command, offerFieldCount, packOffer } from './request-commands.ts'
 import { endOffset, wakeHashOf, partHashOf, removalOffset, workHashOf } from './run-wake-hashes.ts'
 import { indexedName, storable } from './run-parameters.ts'
-import { isInLine } from '../../../platform/claims/lines.ts'
+import { isInLine } from '../../../run-store/claims/lines.ts'
 import { laneNameOf, packAge, packLane, packRow, type PlacedPut, rowFieldCount } from './run-columns.ts'
 import { plainEnds, shapes } from './write-sql.ts'
 

@@ -135,7 +135,7 @@ const untriedRows = `
     where numbers[3]::float8 > ${readClockMsSql}
   ) tally on true`
 
-/** `src/services/durable/work/inspect.ts` counts the same for the metric. */
+/** `src/work/functions/inspect.ts` counts the same for the metric. */
 const demand = `
 create or replace view VIEWS.work_demand as
 select VIEWS.text_of(works.name) as work,

@@ -1,6 +1,6 @@
 /**
  * `start` and `send`, which programs call in SQL. Each checks what SQL can know, so that its caller can still roll back,
- * and then adds a staged row with the call as JSON. `src/services/durable/runs/start/sql-calls.ts` reads that row.
+ * and then adds a staged row with the call as JSON. `src/work/runs/start/sql-calls.ts` reads that row.
  *
  * Both run with their owner's rights. They have no version suffix, so an upgrade keeps their grants.
  */

@@ -8,8 +8,8 @@ import {
   type LineName,
   lineOf,
   type Turn,
-} from '../../../platform/claims/lines.ts'
-import type { Wake } from '../../../platform/claims/source.ts'
+} from '../../../run-store/claims/lines.ts'
+import type { Wake } from '../../../run-store/claims/source.ts'
 import type { RunFacts } from '../../../platform/run-store.ts'
 import type { Queries } from './run-queries.ts'
 import { hasLimits } from './sqlite-queue-rows.ts'

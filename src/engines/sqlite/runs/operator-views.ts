@@ -53,7 +53,7 @@ const instantsOfWork = `'schedule/due/"work:' || work || '"/'`
 /** A view cannot read the monotonic clock, so it takes the wall clock for the time since the last reading. */
 const rateClockMs = `(${nowMs} + coalesce((SELECT clock_ms - wall_ms FROM run_clock), 0))`
 
-/** `src/services/durable/work/inspect.ts` counts the same for the metric. */
+/** `src/work/functions/inspect.ts` counts the same for the metric. */
 const demand = `
   CREATE VIEW IF NOT EXISTS work_demand AS
   SELECT work, due_runs + due_schedules + staged AS due, running, due_runs, due_schedules, staged

@@ -1,7 +1,7 @@
 /** One queue, as the choice of a claim reads it from the tables. */
-import { isInScope, type Lane, type Line } from '../../../platform/claims/lines.ts'
-import { isLimited } from '../../../platform/claims/queue-choice.ts'
-import type { QueueState } from '../../../platform/claims/queue-state.ts'
+import { isInScope, type Lane, type Line } from '../../../run-store/claims/lines.ts'
+import { isLimited } from '../../../run-store/claims/queue-choice.ts'
+import type { QueueState } from '../../../run-store/claims/queue-state.ts'
 import {
   earlierOf,
   type Holders,
@@ -10,7 +10,7 @@ import {
   type QueueSource,
   type Wake,
   wholeQueue,
-} from '../../../platform/claims/source.ts'
+} from '../../../run-store/claims/source.ts'
 import type { GroupLimits, Offer, RecentStarts, RunState } from '../../../platform/run-store.ts'
 import { laneSql, lineValuesOf, ofLaneSql, runsOfLineSql, wakeLinesSql } from './line-table.ts'
 import { paged, type Queries } from './run-queries.ts'

@@ -1,7 +1,7 @@
 /** Reads runs and their parts, and converts between facts and columns. */
 import type { SQLInputValue } from 'node:sqlite'
 import { attempt } from '../../../base/thrown.ts'
-import type { Candidate } from '../../../platform/claims/lines.ts'
+import type { Candidate } from '../../../run-store/claims/lines.ts'
 import type { PartName, PartRange, RunEntry, RunFacts, RunPart } from '../../../platform/run-store.ts'
 import { prefixRange } from '../sqlite-reader.ts'
 import { limited, limitOf, type Queries } from './run-queries.ts'

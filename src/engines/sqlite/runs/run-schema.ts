@@ -1,7 +1,7 @@
 /**
  * The tables of the run store. A version is a revision of the engine.
  *
- * `run_lines` and `run_lanes` (`src/platform/claims/lines.ts`) are derived from `runs` in every commit. A claim that finds
+ * `run_lines` and `run_lanes` (`src/run-store/claims/lines.ts`) are derived from `runs` in every commit. A claim that finds
  * one of them blocked *parks* it: later claims do not read it until its time has come, or a write has woken it.
  */
 import { finishedStates, type RunState } from '../../../platform/run-store.ts'

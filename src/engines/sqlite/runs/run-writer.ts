@@ -5,9 +5,9 @@
  * that gets nothing may park lines without that, since it is safe to repeat and to lose.
  */
 import { holds } from '../../../platform/apply-transaction.ts'
-import { countedStartsOf, retryInMsOf } from '../../../platform/claims/choice.ts'
-import type { Lane } from '../../../platform/claims/lines.ts'
-import type { Chosen } from '../../../platform/claims/queue-choice.ts'
+import { countedStartsOf, retryInMsOf } from '../../../run-store/claims/choice.ts'
+import type { Lane } from '../../../run-store/claims/lines.ts'
+import type { Chosen } from '../../../run-store/claims/queue-choice.ts'
 import {
   type Claimed,
   claimedPartBytesMax,

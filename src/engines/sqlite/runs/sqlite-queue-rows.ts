@@ -1,9 +1,9 @@
 /** The settings of queues, and what their rates have counted. */
 import { attempt } from '../../../base/thrown.ts'
-import type { CountedStarts } from '../../../platform/claims/choice.ts'
-import { changedQueue, isUnset, type QueueState, unchangedQueue } from '../../../platform/claims/queue-state.ts'
-import { onOtherClock, withStarts } from '../../../platform/claims/rate.ts'
-import { wholeQueue } from '../../../platform/claims/source.ts'
+import type { CountedStarts } from '../../../run-store/claims/choice.ts'
+import { changedQueue, isUnset, type QueueState, unchangedQueue } from '../../../run-store/claims/queue-state.ts'
+import { onOtherClock, withStarts } from '../../../run-store/claims/rate.ts'
+import { wholeQueue } from '../../../run-store/claims/source.ts'
 import type { GroupLimits, QueueChange, QueueLimits, QueueSettings, RecentStarts } from '../../../platform/run-store.ts'
 import { limited, type Queries } from './run-queries.ts'
 import { readRateClock, storeRateClock } from './rate-clock.ts'

@@ -5,7 +5,7 @@
  * Either may pass millions of runs. So both are tried with a growing budget, and a search costs a few times the cheaper one.
  */
 import type { SQLInputValue } from 'node:sqlite'
-import { isFinished } from '../../../platform/claims/lines.ts'
+import { isFinished } from '../../../run-store/claims/lines.ts'
 import {
   type CountedFact,
   type RunCount,

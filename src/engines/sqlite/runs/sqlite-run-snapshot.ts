@@ -1,8 +1,8 @@
 /** Reads the whole run store from a state file that does not change meanwhile. */
 import type { StatementSync } from 'node:sqlite'
-import { changesOf } from '../../../platform/claims/queue-state.ts'
-import { onOtherClock } from '../../../platform/claims/rate.ts'
-import { wholeQueue } from '../../../platform/claims/source.ts'
+import { changesOf } from '../../../run-store/claims/queue-state.ts'
+import { onOtherClock } from '../../../run-store/claims/rate.ts'
+import { wholeQueue } from '../../../run-store/claims/source.ts'
 import type { RunItem, RunSnapshot, RunStoreItem } from '../../../platform/run-snapshot.ts'
 import type { QueueChange } from '../../../platform/run-store.ts'
 import type { DatabaseSync } from '../node-sqlite.ts'

@@ -1,8 +1,8 @@
 /** The run store of the embedded engine on the main thread. It reads the file itself, and sends writes to `run-writer.ts`. */
 import type { Signal } from '../../../base/signal.ts'
 import type { Condition } from '../../../platform/engine.ts'
-import { factsAt } from '../../../platform/claims/lines.ts'
-import { settingsOf } from '../../../platform/claims/queue-state.ts'
+import { factsAt } from '../../../run-store/claims/lines.ts'
+import { settingsOf } from '../../../run-store/claims/queue-state.ts'
 import type {
   ClaimableCount,
   Claimed,

@@ -1,6 +1,6 @@
 /** Writes runs during one commit, together with all that is derived from them. */
 import type { RunTransactionTable } from '../../../platform/apply-transaction.ts'
-import { isFinished, isInLine } from '../../../platform/claims/lines.ts'
+import { isFinished, isInLine } from '../../../run-store/claims/lines.ts'
 import type { PartWrite, RunEntry, RunFacts, RunPut, RunWrite } from '../../../platform/run-store.ts'
 import type { Store } from '../key-tables.ts'
 import { recordEnding } from './sqlite-endings.ts'

@@ -5,7 +5,7 @@
  * A call only saves time and spreads the work. The claim decides who gets a run, and `worker-waits.ts` finds what a lost
  * call has left.
  */
-import { isInScope, type Lane } from '../../../platform/claims/lines.ts'
+import { isInScope, type Lane } from '../../../run-store/claims/lines.ts'
 import { hasLeftRoom, type Offer, type Scope } from '../../../platform/run-store.ts'
 import { hashOf } from '../../key-hash.ts'
 import { laneIdOf, type WokenLane } from './line-table.ts'

@@ -3,7 +3,7 @@
  * A call may be lost, or go to a worker that does not claim. So each wait also looks at the lanes from time to time.
  */
 import type { Signal } from '../../../base/signal.ts'
-import type { Wake } from '../../../platform/claims/source.ts'
+import type { Wake } from '../../../run-store/claims/source.ts'
 import type { Offer } from '../../../platform/run-store.ts'
 import { listenToNamedBell } from '../commit-doorbell.ts'
 import type { Queries } from './run-queries.ts'

@@ -1,0 +1,320 @@
+/**
+ * The members that one `System` is, one after another.
+ *
+ * Every end of a member is final, and its services (`Wiring`) close with it. So a system that has lost its lease joins as
+ * a new member with new services, and no old work can continue under the new lease. Only what the program holds is
+ * carried over, in one of three ways:
+ *
+ *   a client    `follow`    each call goes to the current member, and waits at the `gate` while there is none
+ *   a server    `keep`      it is started again on each new member, until it is closed
+ *   a loop      `repeat`    it waits for the next member, and continues there
+ *
+ * A system that never joins again gets the services' own objects, with nothing in between.
+ */
+import { backoffMs } from '../base/backoff.ts'
+import { isCardumenError } from '../base/cardumen-error.ts'
+import { type Signal, signalSource } from '../base/signal.ts'
+import { isTemporary } from '../base/temporary-errors.ts'
+import { messageOf } from '../base/thrown.ts'
+import { forwardingTo } from '../base/object-view.ts'
+import { checkCloseOptions, type CloseOptions } from '../kernel/closing-time.ts'
+import { type Ending, endErrors } from '../kernel/member-ending.ts'
+import { Listeners } from '../kernel/listeners.ts'
+import type { Member } from '../kernel/member.ts'
+import { settlesWithin, sleep, timerMsMax } from '../kernel/sleep.ts'
+import { type MemberGate, openGate } from '../core/store/member-gate.ts'
+import { isOfLostLease, RejoinGate } from './rejoin-gate.ts'
+import type { Rejoining, Wiring } from './wiring.ts'
+
+const retryDelayMsMin = 50
+const retryDelayMsMax = 2_000
+/** How long the next member waits for the former one to close its threads and connections. */
+const formerCloseMsMax = 5_000
+
+interface Closable {
+  close(options?: CloseOptions): Promise<void>
+}
+
+/** The outcome of an attempt that will not be repeated. */
+type Outcome<Value> = { readonly value: Value; readonly wasHeldUp: boolean } | { readonly error: unknown }
+
+export class Memberships {
+  /** Fires after a rejoin, once `current` has changed. Listeners get the former member's services. */
+  readonly rejoined: Listeners<Wiring>
+  /** Resolves when the last member has ended. Unlike `watch`, it does not keep the system from joining again. */
+  readonly ended: Promise<Ending>
+  readonly gate: MemberGate
+  readonly #rejoining: Rejoining | undefined
+  readonly #wire: (member: Member) => Promise<Wiring>
+  readonly #ending = Promise.withResolvers<Ending>()
+  /** Aborts once there will be no further member. */
+  readonly #last = signalSource()
+  #current: Wiring
+  /** Resolves to whether another member has followed the current one. */
+  #isFollowed: Promise<boolean>
+  #isWatched = false
+  #hasLeft = false
+
+  /** @param wire - starts the services of a later member. If it fails, it has closed them and the member. */
+  constructor(first: Wiring, rejoining: Rejoining | undefined, wire: (member: Member) => Promise<Wiring>) {
+    this.#current = first
+    this.#rejoining = rejoining
+    this.#wire = wire
+    this.rejoined = new Listeners(first.member.clock)
+    this.ended = rejoining === undefined ? first.member.ended : this.#ending.promise
+    if (!this.mayRejoin) this.#last.abort()
+    this.gate = this.mayRejoin ? new RejoinGate(() => this.#current.member, this.#last.signal) : openGate
+    this.#isFollowed = first.member.ended.then((how) => this.#onEnded(how))
+  }
+
+  get current(): Wiring {
+    return this.#current
+  }
+
+  get mayRejoin(): boolean {
+    return this.#rejoining !== undefined && this.#rejoining.choice !== false
+  }
+
+  /** Implements `system.ended`. Calling it turns rejoining off, unless the program has set `rejoin: true`. */
+  watch(): Promise<Ending> {
+    this.#isWatched = true
+    if (this.#rejoining?.choice !== true) this.#last.abort()
+    return this.ended
+  }
+
+  /** Returns a getter that caches the result of `make` per member. `make` runs at once for the current member. */
+  perMember<Made>(make: (wiring: Wiring) => Made): () => Made {
+    let wiring = this.#current
+    let made = make(wiring)
+    return () => {
+      if (wiring !== this.#current) {
+        made = make(this.#current)
+        wiring = this.#current
+      }
+      return made
+    }
+  }
+
+  /** @param overridesOf - replaces the methods that return further clients, or run a loop. */
+  follow<Client extends object>(
+    make: (wiring: Wiring) => Client,
+    overridesOf?: (current: () => Client) => Partial<Client>,
+  ): Client {
+    if (!this.mayRejoin) return make(this.#current)
+    const current = this.perMember(make)
+    return Object.assign(forwardingTo(current), overridesOf?.(current))
+  }
+
+  /**
+   * Starts a server now, and on each later member until the result is closed. Only the first start can throw: later ones
+   * are retried, since another member may have taken its place for a while.
+   * @param again - resolves to undefined if the server is not to be started any more.
+   * @param closeOptionNames - the options that the server's `close` takes beside `timeoutMs`.
+   */
+  keep<Server extends Closable>(
+    subject: string,
+    start: (wiring: Wiring) => Promise<Server>,
+    again: (wiring: Wiring, former: Server) => Promise<Server | undefined> = start,
+    closeOptionNames: readonly string[] = [],
+  ): Promise<Server> {
+    return this.gate.call(undefined, () => {
+      const wiring = this.#current
+      wiring.member.reach.beginServing()
+      const starting = start(wiring)
+      return this.mayRejoin
+        ? starting.then((first) => this.#kept(subject, wiring, first, again, closeOptionNames))
+        : starting
+    })
+  }
+
+  /**
+   * Runs `work`, and repeats it on the next member whenever it fails because the lease was lost. Resolves to undefined
+   * if the signal aborts or the system closes between two members.
+   */
+  repeat<Result>(signal: Signal | undefined, work: (wiring: Wiring) => Promise<Result>): Promise<Result | undefined> {
+    const wiring = this.#current
+    if (!this.mayRejoin) return work(wiring)
+    return work(wiring).catch(async (error: unknown) =>
+      (await this.#outlasts(wiring, error, signal)) ? await this.repeat(signal, work) : undefined,
+    )
+  }
+
+  /** Like `repeat`, for a loop over items. Calls `open` at once if possible, so that invalid options throw here. */
+  repeatLoop<Item>(
+    signal: Signal | undefined,
+    open: (wiring: Wiring) => AsyncGenerator<Item, void>,
+  ): AsyncGenerator<Item, void> {
+    const wiring = this.#current
+    if (!this.mayRejoin) return open(wiring)
+    const isBetweenMembers = wiring.member.endError === endErrors.expelled && !this.#last.signal.aborted
+    return this.#loop(signal, open, wiring, isBetweenMembers ? undefined : open(wiring))
+  }
+
+  /** Closes the current member, and gives up joining again. */
+  close(options: CloseOptions): Promise<void> {
+    const { endError } = this.#current.member
+    const closed = this.#current.close(options)
+    // A program that closes because its member has failed must still hear why.
+    this.#hasLeft ||= endError === undefined || (endError === endErrors.expelled && !this.#last.signal.aborted)
+    this.#last.abort()
+    if (this.#rejoining === undefined || endError === undefined) return closed
+    return Promise.all([closed, this.ended]).then(() => undefined)
+  }
+
+  async *#loop<Item>(
+    signal: Signal | undefined,
+    open: (wiring: Wiring) => AsyncGenerator<Item, void>,
+    first: Wiring,
+    opened: AsyncGenerator<Item, void> | undefined,
+  ): AsyncGenerator<Item, void> {
+    let wiring = first
+    let items = opened
+    for (;;) {
+      try {
+        return yield* items ?? open(wiring)
+      } catch (error) {
+        if (!(await this.#outlasts(wiring, error, signal))) return
+      }
+      wiring = this.#current
+      items = undefined
+    }
+  }
+
+  /**
+   * Waits for the successor of `wiring.member`. Returns false if the signal aborts or the program closes first.
+   * @throws `error` if it has another cause than the lost lease, or if no member follows.
+   */
+  async #outlasts(wiring: Wiring, error: unknown, signal: Signal | undefined): Promise<boolean> {
+    const { clock } = wiring.member
+    if (!isOfLostLease(wiring.member, error)) throw error
+    const mayBeFollowed = wiring === this.#current && !this.#last.signal.aborted
+    if (mayBeFollowed && !(await settlesWithin(clock, Infinity, this.#isFollowed, signal))) return false
+    if (this.#hasLeft) return false
+    if (wiring === this.#current) throw error
+    return true
+  }
+
+  #kept<Server extends Closable>(
+    subject: string,
+    startedOn: Wiring,
+    first: Server,
+    again: (wiring: Wiring, former: Server) => Promise<Server | undefined>,
+    closeOptionNames: readonly string[],
+  ): Server {
+    const closed = signalSource()
+    let server = first
+    let resuming: Promise<void> | undefined
+    const resume = async (wiring: Wiring, earlier: Promise<void> | undefined): Promise<void> => {
+      await earlier
+      const { member } = wiring
+      member.reach.beginServing()
+      const isOver = (): boolean => member.isClosing || member.endError !== undefined
+      const start = async (): Promise<Server | undefined> => (isOver() ? server : await again(wiring, server))
+      const outcome = await this.#insist(`resume ${subject}`, closed.signal, isOver, start)
+      if (outcome === undefined || 'error' in outcome) return
+      if (outcome.wasHeldUp && !isOver()) this.#rejoining?.tell(`${member.id} has resumed ${subject}.`)
+      if (outcome.value === undefined) stopListening()
+      else server = outcome.value
+    }
+    const onRejoined = (): void => {
+      const started = resume(this.#current, resuming).finally(() => {
+        if (resuming === started) resuming = undefined
+      })
+      resuming = started
+    }
+    const stopListening = this.rejoined.add(onRejoined)
+    if (startedOn !== this.#current) onRejoined()
+    const close = async (options?: CloseOptions): Promise<void> => {
+      checkCloseOptions(options, closeOptionNames)
+      stopListening()
+      closed.abort()
+      if (resuming !== undefined) await resuming
+      await server.close(options)
+    }
+    const handle = forwardingTo(() => server)
+    return Object.assign(handle, { close, [Symbol.asyncDispose]: () => close() })
+  }
+
+  async #onEnded(how: Ending): Promise<boolean> {
+    const former = this.#current
+    const { id, engine } = former.member
+    let cause: unknown = engine.failure
+    const closed = former.close({}).catch(() => undefined)
+    const rejoining = this.#rejoining
+    if (rejoining === undefined) return false
+    let ending = how
+    if (how === 'expelled' && !this.#last.signal.aborted) {
+      rejoining.tell(`${id}: ${endErrors.expelled.message} It is joining again.`)
+      const outcome = await this.#joinAgain(rejoining, closed)
+      if (outcome !== undefined && 'value' in outcome) {
+        this.#current = outcome.value
+        this.#isFollowed = outcome.value.member.ended.then((next) => this.#onEnded(next))
+        rejoining.tell(`${id} has joined again.`)
+        this.rejoined.tell(former)
+        return true
+      }
+      cause = outcome?.error
+      if (outcome !== undefined) ending = 'engine-failed'
+      else if (this.#hasLeft) ending = 'left'
+    }
+    this.#last.abort()
+    if (ending !== 'left' && !this.#hasLeft) {
+      const isForWatcher = ending === 'expelled' && this.#isWatched && rejoining.choice === undefined
+      const advice = isForWatcher ? ' Its program uses system.ended; join with rejoin: true to come back instead.' : ''
+      const why = cause === undefined ? '' : ` ${textOf(cause)}`
+      rejoining.onLost(`${id}: ${endErrors[how].message} It does not join again.${why}${advice}`, this.#isWatched)
+    }
+    this.#ending.resolve(ending)
+    return false
+  }
+
+  /** Resolves to undefined if the program turns rejoining off or closes the system meanwhile. */
+  async #joinAgain(rejoining: Rejoining, formerClosed: Promise<void>): Promise<Outcome<Wiring> | undefined> {
+    const { clock } = this.#current.member
+    const { signal } = this.#last
+    // The former member's sockets no longer keep the process alive.
+    const endKeepAlive = clock.after(timerMsMax, () => undefined)
+    await settlesWithin(clock, formerCloseMsMax, formerClosed, signal)
+    const join = async (): Promise<Wiring> => await this.#wire(await rejoining.join(signal))
+    const outcome = await this.#insist('join again', signal, isFinal, join)
+    endKeepAlive()
+    if (!signal.aborted) return outcome
+    if (outcome !== undefined && 'value' in outcome) await outcome.value.close({ timeoutMs: 0 }).catch(() => undefined)
+    return undefined
+  }
+
+  /** Repeats an attempt, and reports each kind of error once. Undefined if the signal aborts before one succeeds. */
+  async #insist<Value>(
+    action: string,
+    signal: Signal,
+    isOver: (error: unknown) => boolean,
+    attempt: () => Promise<Value>,
+  ): Promise<Outcome<Value> | undefined> {
+    const { id, clock } = this.#current.member
+    const reported = new Set<string>()
+    for (let failures = 0; !signal.aborted; failures++) {
+      try {
+        return { value: await attempt(), wasHeldUp: failures > 0 }
+      } catch (error) {
+        if (signal.aborted as boolean) break
+        if (isOver(error)) return { error }
+        // The causes of an engine's failure share a code, and their messages differ in details.
+        const kind = isCardumenError(error) ? `${error.code} ${error.hint}` : 'other'
+        if (!reported.has(kind)) this.#rejoining?.tell(`${id} cannot ${action} yet, and keeps trying. ${textOf(error)}`)
+        reported.add(kind)
+      }
+      const delayMs = backoffMs(failures, retryDelayMsMin, retryDelayMsMax)
+      await sleep(clock, delayMs, signal, { background: true }).catch(() => undefined)
+    }
+    return undefined
+  }
+}
+
+/** `name-taken` is not final: the name is free again once the former member, or a replacement, has gone. */
+function isFinal(error: unknown): boolean {
+  return !isCardumenError(error) || !(isTemporary(error) || error.code === 'name-taken' || error.code === 'closed')
+}
+
+function textOf(error: unknown): string {
+  return isCardumenError(error) ? `[${error.code}] ${error.message}` : messageOf(error)
+}

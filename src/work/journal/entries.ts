@@ -1,0 +1,46 @@
+/** Questions about single entries of a journal, and the ids that connect the entries of one step. */
+import type { Entry, StepIdentity, UndoNote } from '../model/journal.ts'
+
+/** An entry whose value may be stored elsewhere. */
+export type EntryWith<Value = unknown, Each = Entry> = Each extends { value: Uint8Array }
+  ? Omit<Each, 'value'> & { readonly value: Value }
+  : Each
+
+export const cancellationId = 'cancelled'
+
+export function idOf({ type, name, occurrence }: StepIdentity): string {
+  return `${type} ${occurrence} ${name}`
+}
+
+export function identityOf(id: string): StepIdentity {
+  const [type, occurrence, ...words] = id.split(' ')
+  return { type: type as StepIdentity['type'], name: words.join(' '), occurrence: Number(occurrence) }
+}
+
+export function hasEffect({ type }: Pick<StepIdentity, 'type'>): boolean {
+  return type !== 'sleep' && type !== 'receive'
+}
+
+export function isNote<Note extends UndoNote>(
+  entry: EntryWith,
+  note: Note,
+): entry is Extract<Entry, { kind: 'undo' }> & { readonly note: Note } {
+  return entry.kind === 'undo' && entry.note === note
+}
+
+/** False for notes, and for the undos and skipped steps that an operator has asked for. Both may follow the end of the function. */
+export function isOfFunction(entry: EntryWith): boolean {
+  return entry.kind !== 'undo' && !('isRequested' in entry)
+}
+
+/**
+ * The name under which the outcome of a call arrives, and under which the run awaits and cancels it. It is the child's key,
+ * with the call's number if it has one. No key of a run ends like that.
+ */
+export function outcomeKeyOf({ key, callNumber }: { readonly key: string; readonly callNumber?: number }): string {
+  return callNumber === undefined ? key : `${key}/@${callNumber}`
+}
+
+export function childKeyIn(outcomeKey: string): string {
+  return outcomeKey.replace(/\/@[1-9]\d*$/, '')
+}

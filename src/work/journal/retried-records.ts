@@ -1,0 +1,203 @@
+/** What retries mean: which records of a journal still count, and which steps get new keys. */
+import type { Entry, StepIdentity, UndoNote } from '../model/journal.ts'
+import { cancellationId, type EntryWith, idOf, isOfFunction } from './entries.ts'
+
+export type Replayable = Exclude<Entry, { kind: 'retried' | 'threw' | 'undo' }>
+
+export interface Recorded {
+  readonly id: string
+  /** Empty for a cancellation. */
+  readonly name: string
+  readonly entry: Replayable
+  readonly position: number
+  /** The code need not ask for it: for example, it cleaned up after a failure that has been retried. */
+  isOptional: boolean
+  /** It is optional because a failure or a cancellation before it has been retried. */
+  isCleanup: boolean
+  /** It is optional because an operator has retried the run with `skipUnasked`. Its item may then differ. */
+  isSkippable?: true
+  /** It was asked for in reaction to a failure that has been retried, as in a `catch` block. */
+  isReaction?: true
+  /** A retry has dropped an earlier outcome, so the function may not get as far as its `reached` says. */
+  followsRetried?: true
+  isTaken: boolean
+}
+
+/** The entries after the latest retry or automatic attempt. */
+export function sinceRetry<Each extends EntryWith>(journal: readonly Each[]): Each[] {
+  return journal.slice(journal.findLastIndex(({ kind }) => kind === 'retried') + 1)
+}
+
+/**
+ * Whether the retry of a failure, at the end of the journal, also applies to this step. Concurrent steps often fail
+ * together, and their recorded errors would fail the run again before it has repeated anything.
+ */
+export function isCoveredByRetry(journal: readonly Entry[], step: StepIdentity): boolean {
+  const entries = journal.filter(isOfFunction)
+  if (entries.at(-1)?.kind !== 'retried' || entries.at(-2)?.kind !== 'threw') return false
+  const isOnce = step.type === 'step' && journal.some((entry) => entry.kind === 'began' && idOf(entry) === idOf(step))
+  return !isOnce
+}
+
+/**
+ * The `child` entries before the latest retry of a failure or cancellation, and the time of that retry. Automatic
+ * attempts do not count as retries.
+ */
+export interface RetriedCalls {
+  readonly entries: ReadonlySet<Entry>
+  readonly atMs: number
+}
+
+export function retriedCallsOf(journal: readonly Entry[]): RetriedCalls | undefined {
+  let hasEnded = false
+  let latest = -1
+  for (const [position, entry] of journal.entries()) {
+    hasEnded ||= entry.kind === 'threw' || entry.kind === 'cancelled'
+    if (entry.kind !== 'retried') continue
+    if (hasEnded && entry.skipsUnasked !== undefined) latest = position
+    hasEnded = false
+  }
+  const retry = latest < 0 ? undefined : journal[latest]
+  return (
+    retry && { entries: new Set(journal.slice(0, latest).filter(({ kind }) => kind === 'child')), atMs: retry.atMs }
+  )
+}
+
+/** Whether this call, which is not in the journal yet, repeats one that was made before a retry. */
+export function isRetriedCall(journal: readonly EntryWith[], call: Extract<Entry, { kind: 'child' }>): boolean {
+  const latest = journal.findLastIndex(
+    (entry) => entry.kind === 'child' && entry.key === call.key && idOf(entry) === idOf(call),
+  )
+  return latest >= 0 && journal.slice(latest).some((entry) => entry.kind === 'retried' && 'skipsUnasked' in entry)
+}
+
+/** What retries mean for the keys of steps. */
+interface KeyEvents {
+  onNewKey(id: string): void
+  onCallDropped(id: string, call: Extract<Entry, { kind: 'child' }>): void
+  onCall(id: string, step: StepIdentity): void
+}
+
+/** Leaves out the failures and cancellations that have been retried. */
+export function recordsInForce(journal: readonly Entry[], events?: KeyEvents): Recorded[] {
+  let records: Recorded[] = []
+  let thrownIds: string[] = []
+  const voidedIds = new Set<string>()
+  const renewedIds: string[] = []
+  for (const [position, entry] of journal.entries()) {
+    // A skipped step that an operator has run is not a record of the function.
+    if ('isRequested' in entry && entry.undoes === undefined) continue
+    if (entry.kind === 'child') events?.onCall(idOf(entry), entry)
+    if ('isRequested' in entry && (entry.kind !== 'done' || replaceFailure(records, idOf(entry), entry.value))) continue
+    if (entry.kind === 'undo') {
+      if (entry.note === 'voided') voidedIds.add(idOf(entry))
+      else if (entry.note === 'renewed') renewedIds.push(idOf(entry))
+      else records = afterNote(records, idOf(entry), entry.note)
+    } else if (entry.kind === 'threw') thrownIds.push(idOf(entry))
+    else if (entry.kind === 'retried') {
+      const ids = new Set(thrownIds.length > 0 ? thrownIds : [cancellationId])
+      records = afterRetry(records, ids, voidedIds, entry.skipsUnasked === true, events)
+      voidedIds.clear()
+      for (const id of new Set(renewedIds.splice(0))) events?.onNewKey(id)
+      if (entry.hasCleanup === true) for (const record of records) record.isCleanup = true
+      thrownIds = []
+    } else {
+      const id = entry.kind === 'cancelled' ? cancellationId : idOf(entry)
+      const name = entry.kind === 'cancelled' ? '' : entry.name
+      records.push({ id, name, entry, position, isOptional: false, isCleanup: false, isTaken: false })
+    }
+  }
+  return records
+}
+
+/** An undo that an operator has repeated succeeds in the place of its failure. Returns false if it had not failed. */
+function replaceFailure(records: Recorded[], id: string, value: Uint8Array): boolean {
+  const index = records.findLastIndex((record) => record.id === id)
+  const record = records[index]
+  if (record?.entry.kind !== 'failed') return false
+  records[index] = { ...record, entry: { ...record.entry, kind: 'done', value } }
+  return true
+}
+
+function afterNote(records: Recorded[], id: string, note: UndoNote): Recorded[] {
+  if (note === 'delivered')
+    return records.map((record) => {
+      if (record.id !== id || record.entry.kind !== 'done') return record
+      return { ...record, entry: { ...record.entry, abort: undefined, isLate: true } }
+    })
+  if (note !== 'waived' && note !== 'passed') return records
+  // An undo that was between its attempts is not asked for again.
+  return records.filter(({ entry }) => entry.kind !== 'attempt' || entry.undoes !== id)
+}
+
+function afterRetry(
+  records: readonly Recorded[],
+  retriedIds: ReadonlySet<string>,
+  voidedIds: ReadonlySet<string>,
+  skipsUnasked: boolean,
+  events: KeyEvents | undefined,
+): Recorded[] {
+  const lastOf = new Map(records.map(({ id }, index) => [id, index])).set('', -1)
+  const firstOf = (ids: Iterable<string>): number =>
+    [...ids].reduce((first, id) => Math.min(first, lastOf.get(id) ?? Infinity), Infinity)
+  const undoneIds = undoneIdsOf(records, firstOf(retriedIds), voidedIds)
+  const from = firstOf([...retriedIds, ...undoneIds])
+  for (const record of records.slice(from)) {
+    // The function asks again for the steps that were under way at the failure.
+    const after = 'after' in record.entry ? lastOf.get(record.entry.after) : undefined
+    if ((after ?? Infinity) >= from) {
+      record.isOptional = true
+      record.isCleanup = true
+    }
+  }
+  markReactions(records.slice(from), retriedIds, undoneIds)
+  if (skipsUnasked)
+    for (const record of records) {
+      record.isOptional = true
+      record.isSkippable = true
+    }
+  for (const record of records.slice(Math.min(from, firstOf(voidedIds)))) record.followsRetried = true
+  const usedKeys = new Set<string>()
+  const kept = records.flatMap((record) => {
+    const { id, entry } = record
+    const isCancelled = 'isCancelled' in entry
+    const isVoid = undoneIds.has(id) || voidedIds.has(id)
+    if (!retriedIds.has(id) && !isVoid && !isCancelled) return record
+    if (entry.kind === 'child' && undoneIds.size > 0) events?.onCallDropped(id, entry)
+    if (entry.kind !== 'done') return []
+    if (!isVoid && (isCancelled || entry.abort !== undefined))
+      return { ...record, entry: { ...entry, abort: undefined } }
+    usedKeys.add(id).add(entry.undoes ?? id)
+    return []
+  })
+  for (const id of usedKeys) events?.onNewKey(id)
+  return kept
+}
+
+/** A failed scope throws after its undos, so a step that follows such an undo also reacts to the failure. */
+function markReactions(
+  records: readonly Recorded[],
+  retriedIds: ReadonlySet<string>,
+  undoneIds: ReadonlySet<string>,
+): void {
+  const causes = new Set(retriedIds)
+  for (const record of records) {
+    const { id, entry } = record
+    if ('undoes' in entry && undoneIds.has(id)) causes.add(id)
+    if (!('after' in entry) || !causes.has(entry.after)) continue
+    record.isReaction = true
+    causes.add(id)
+  }
+}
+
+/** The undos that follow the failure at `from`, end the journal or are of void steps, and the steps that they have undone. */
+function undoneIdsOf(records: readonly Recorded[], from: number, voidedIds: ReadonlySet<string>): ReadonlySet<string> {
+  const ids = new Set<string>()
+  const lastOther = records.findLastIndex(({ entry }) => !('undoes' in entry))
+  for (const [index, { id, entry }] of records.entries()) {
+    if (!('undoes' in entry) || (index < from && index < lastOther && !voidedIds.has(entry.undoes))) continue
+    ids.add(id)
+    if (entry.kind === 'done') ids.add(entry.undoes)
+  }
+  return ids
+}

@@ -1,0 +1,280 @@
+/**
+ * Offers the run store this worker's free slots for one scope. The store chooses the runs. A slot that becomes free is
+ * offered at once, also while a claim is unanswered, so that it shares a commit with the outcome that has freed it.
+ *
+ * A claimer knows only whether another claim may be worthwhile. After a claim that has left slots free, it waits until
+ * the store, a timer or the end of one of its own jobs says so.
+ */
+import { reportAs } from '../../base/background-errors.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import { signalSource } from '../../base/signal.ts'
+import { anyOutage } from '../../base/temporary-errors.ts'
+import { isAmong } from '../../run-store/claims/lines.ts'
+import type { Cancel } from '../../platform/clock.ts'
+import { type Claimed, hasLeftRoom, type Offer } from '../../platform/run-store.ts'
+import { atWallTime } from '../../core/store/wall-timer.ts'
+import {
+  labelOf,
+  lastTurnRoute,
+  type Refusal,
+  type RunContext,
+  type RunTable,
+  without,
+  type WorkerScope,
+} from '../runs/client.ts'
+
+const retryMsMin = 10
+const retryMsMax = 1_000
+/** How often a claimer checks whether it can take runs again that it had to leave. */
+const obstacleRetryMs = 200
+/** Claims begin with `serve`, so a new worker may still turn out to be a call of `workOff`. */
+const undecidedMs = 2_000
+
+interface Terms {
+  readonly scope: WorkerScope
+  readonly others: Offer['others']
+  /** The version of this member's code. Empty if it has only bundles. */
+  readonly version: string
+  /** Other workers claim the same runs. */
+  readonly hasPeers: boolean
+}
+
+export class Claimer {
+  readonly #context: RunContext
+  readonly #table: RunTable
+  readonly #claimSoon: () => void
+  /** Undefined once the member no longer has this scope. */
+  #terms: Terms | undefined
+  /** No claim has been sent since `setTerms`. */
+  #hasNewTerms = false
+  /** Whether a claim may find a run. */
+  #isDue = false
+  /** The offer of the latest claim, until that is answered. */
+  #unanswered: Offer | undefined
+  #cancelTimer: Cancel | undefined
+  /** A signal is costly, so one serves all waits for the store until a wait has to be cut short. */
+  #waits = signalSource()
+  #isWaitingForStore = false
+  #retryAtMs = Infinity
+  /** The latest answer has left slots free, and no limit has held a run back. */
+  #isOutOfWork = false
+  /** A job has ended since the latest claim was sent. */
+  #hasJobEnded = false
+  #lastQueue = ''
+  /** The queues that the latest offer has left out, because they fill too much of the table. */
+  #fullQueues: readonly string[] = []
+  /**
+   * Where slots set no bound, a claim takes one run more than the last has got. Otherwise the first worker to hear of a
+   * burst would take all of it. It is 0 after a lone run.
+   */
+  #lastCount = 0
+  /** The other runs have left slots free, so offers include those that have not fitted a call of `workOff`. */
+  #isLastTurn = false
+  readonly #createdAtMs: number
+  #failures = 0
+  #isSearching = false
+  readonly #refusedRoutes = new Set<string>()
+
+  /** @param claimSoon - has `claimIfDue` called. */
+  constructor(context: RunContext, table: RunTable, claimSoon: () => void) {
+    this.#context = context
+    this.#table = table
+    this.#claimSoon = claimSoon
+    this.#createdAtMs = context.member.clock.now()
+  }
+
+  setTerms(terms: Terms | undefined): void {
+    this.#terms = terms
+    this.#hasNewTerms = true
+    this.#wake()
+  }
+
+  /** Whether the store has nothing for it now, as of its latest claim. */
+  get isWaiting(): boolean {
+    return this.#isWaitingForStore && this.#refusedRoutes.size === 0
+  }
+
+  /** While it waits: when time alone may bring a run, by the wall clock. */
+  get retryAtMs(): number {
+    return this.#retryAtMs
+  }
+
+  /** The end of a job may make room under the limits of its queue. */
+  onRoom(jobModule: string | undefined): void {
+    this.#hasJobEnded ||= jobModule === this.#terms?.scope.module
+    if (this.#mayFindRun || this.#hasRoomForFullQueue()) this.#wake()
+  }
+
+  get #mayFindRun(): boolean {
+    return this.#isDue || (this.#hasJobEnded && !this.#isOutOfWork)
+  }
+
+  #hasRoomForFullQueue(): boolean {
+    return this.#fullQueues.length > 0 && this.#fullQueues.some((queue) => !this.#table.isFilledBy(queue))
+  }
+
+  /** Returns whether it has sent a claim. */
+  claimIfDue(): boolean {
+    const terms = this.#terms
+    const { member, offer: code } = this.#context
+    if (terms === undefined || !this.#isDue || member.endError !== undefined) return false
+    if (!code.has(terms.scope.module)) {
+      this.#rest(obstacleRetryMs)
+      return false
+    }
+    if (this.#table.pause !== undefined) {
+      if (!this.#isSearching) void this.#claimAwaited(terms)
+      return false
+    }
+    const isUnbounded = (code.workOf(terms.scope.module, terms.scope.queue)?.slots.count ?? Infinity) === Infinity
+    if (isUnbounded && this.#unanswered !== undefined) return false
+    const offer = this.#offerOf(terms, isUnbounded)
+    if (offer.runsMax <= 0) return false
+    void this.#claim(offer, terms.scope.queue)
+    return true
+  }
+
+  /** The store cannot say when an awaited run is next, so a claimer polls while claims are paused. */
+  async #claimAwaited(terms: Terms): Promise<void> {
+    const { module, queue } = terms.scope
+    const onError = reportAs(this.#context.member, 'find awaited runs', anyOutage)
+    this.#isSearching = true
+    const open = (await this.#table.pause?.openQueues(module).catch(onError)) ?? []
+    const offer = this.#offerOf(terms, false)
+    const only = open.filter((id) => isAmong(offer.queues, id))
+    if (terms === this.#terms && only.length > 0 && offer.runsMax > 0)
+      await this.#claim({ ...offer, queues: { only } }, queue)
+    this.#isSearching = false
+    this.#rest(obstacleRetryMs)
+  }
+
+  #offerOf(
+    { scope: { module, queue, queues, routes }, others, version, hasPeers }: Terms,
+    isUnbounded: boolean,
+  ): Offer {
+    const { member, workerKey, offer: code } = this.#context
+    const unfit = this.#table.unfitRoutesOf(module)
+    // Those runs keep their places only as runs of `others`, which lacks a member that was blocked.
+    const isMissing = unfit !== undefined && !others.some(({ workers }) => workers?.includes(member.address))
+    const { runsMax, fullQueues, isAhead } = this.#table.roomFor(module, queue, { mayHold: true })
+    this.#fullQueues = fullQueues
+    const leftOut = [...this.#refusedRoutes, ...(unfit ?? [])]
+    if (!this.#isLastTurn && (unfit !== undefined || member.clock.now() - this.#createdAtMs < undecidedMs))
+      leftOut.push(lastTurnRoute)
+    const wanted = hasPeers && isUnbounded ? Math.min(runsMax, this.#lastCount + 1) : runsMax
+    return {
+      module,
+      queues: without(queues, fullQueues),
+      routes: leftOut.length === 0 ? routes : without(routes, leftOut),
+      worker: member.address,
+      whilePresent: workerKey,
+      nowMs: member.clock.wallMs(),
+      runsMax: wanted,
+      // A lone run fills a claim for one. This worker would then claim again and wake another, both in vain.
+      hasMoreRoom: wanted === 1 && runsMax > 1,
+      afterQueue: this.#lastQueue,
+      others: isMissing ? [...others, { module, queues, routes, slots: runsMax }] : others,
+      label: labelOf(version, isAhead),
+      // A job that may be held has not begun, and must not count as if it had.
+      marked: isAhead ? [] : (code.workOf(module, queue)?.withSteps ?? []),
+      isAhead,
+      isFollowUp: this.#unanswered !== undefined && !this.#hasNewTerms,
+    }
+  }
+
+  async #claim(offer: Offer, queue: string | undefined): Promise<void> {
+    const { member } = this.#context
+    this.#isDue = false
+    this.#hasJobEnded = false
+    this.#hasNewTerms = false
+    this.#unanswered = offer
+    try {
+      this.#onClaimed(offer, await this.#table.claim(offer, queue, (refusal) => this.#onRefused(refusal)))
+    } catch (error) {
+      member.background.report('claim runs', error, anyOutage)
+      this.#rest(backoffMs(this.#failures++, retryMsMin, retryMsMax))
+    } finally {
+      if (this.#unanswered === offer) this.#unanswered = undefined
+    }
+  }
+
+  #onClaimed(offer: Offer, claimed: Claimed): void {
+    const { runs, retryInMs = Infinity, isUnlimited, isExhausted } = claimed
+    const last = runs.at(-1)?.facts
+    if (last !== undefined) this.#lastQueue = last.isExempt ? '' : last.queue
+    this.#lastCount = isExhausted === true ? 0 : runs.length
+    this.#failures = 0
+    if (runs.some(({ facts }) => facts.route === lastTurnRoute)) this.#isLastTurn = false
+    if (this.#unanswered !== offer) return
+    const isFull = !hasLeftRoom(offer, claimed)
+    if (!isFull && this.#beginsLastTurn(offer)) return this.#wake()
+    this.#isOutOfWork = isUnlimited === true && !isFull && retryInMs > 0
+    // Only an ordinary claim makes the store tell this worker of new runs.
+    if (isFull || offer.isAhead === true || this.#mayFindRun) this.#wake()
+    // A store may answer from memory, and must not keep the event loop from turning.
+    else if (retryInMs <= 0) this.#context.member.clock.soon(() => this.#wake())
+    else this.#waitForWork(offer, retryInMs)
+  }
+
+  #beginsLastTurn({ routes }: Offer): boolean {
+    if (this.#isLastTurn || this.#terms === undefined) return false
+    this.#isLastTurn = !isAmong(routes, lastTurnRoute) && isAmong(this.#terms.scope.routes, lastTurnRoute)
+    return this.#isLastTurn
+  }
+
+  #waitForWork(offer: Offer, retryInMs: number): void {
+    const { engine, clock } = this.#context.member
+    const waits = this.#waits
+    // The clock may have been set back since the offer.
+    this.#retryAtMs = Math.min(offer.nowMs, clock.wallMs()) + retryInMs
+    if (retryInMs < Infinity) this.#cancelTimer = atWallTime(clock, this.#retryAtMs, () => this.#wake())
+    this.#isWaitingForStore = true
+    void engine.runs.until({ kind: 'work', offer }, waits.signal).then(() => {
+      if (waits === this.#waits) this.#onWork()
+    })
+  }
+
+  #onWork(): void {
+    this.#isWaitingForStore = false
+    this.#wake()
+  }
+
+  #stopWaiting(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+    if (!this.#isWaitingForStore) return
+    this.#isWaitingForStore = false
+    // The default reason is an error with a stack trace.
+    this.#waits.abort('woken')
+    this.#waits = signalSource()
+  }
+
+  #rest(ms: number): void {
+    this.#isDue = false
+    this.#hasJobEnded = false
+    this.#isOutOfWork = false
+    this.#stopWaiting()
+    this.#cancelTimer = this.#context.member.clock.after(ms, () => this.#wake(), { background: true })
+  }
+
+  #wake(): void {
+    this.#stopWaiting()
+    this.#isDue = true
+    if (this.#terms !== undefined) this.#claimSoon()
+  }
+
+  #onRefused(refusal: Refusal): void {
+    if (this.#refusedRoutes.has(refusal.route)) return
+    this.#refusedRoutes.add(refusal.route)
+    this.#reviewLater(refusal)
+  }
+
+  #reviewLater(refusal: Refusal): void {
+    const review = (): void => {
+      if (this.#terms !== undefined && !refusal.isOver()) return this.#reviewLater(refusal)
+      this.#refusedRoutes.delete(refusal.route)
+      this.#wake()
+    }
+    this.#context.member.clock.after(obstacleRetryMs, review, { background: true })
+  }
+}

@@ -1,0 +1,112 @@
+/** Collects the failures of a call of the function, and the steps that have followed them, for the judge. */
+import type { StepIdentity } from '../../model/journal.ts'
+import type { AskedStep, EndedStep, FailedStep, Failure } from '../../journal/dependencies.ts'
+import { hasEffect } from '../../journal/entries.ts'
+import { isOnce, type PendingStep } from '../live-steps.ts'
+import { hasLost, mayHaveLost, type TrackedStep } from '../waiting/races.ts'
+
+interface TrackedFailure extends Omit<FailedStep, 'isOpen'> {
+  readonly tracked: TrackedStep
+  /** The function had returned, or a scope has dropped the error. */
+  isDropped: boolean
+  /** The function has reacted to it with another step. */
+  isAnswered: boolean
+}
+
+interface Circumstances {
+  readonly isAfterReturn: boolean
+  readonly isStraggler: boolean
+  /** Its body has succeeded after an abort. Another attempt gets that result. */
+  readonly hasResult: boolean
+  /** For a call: its child has succeeded, was never started, or can continue where it was cancelled. */
+  readonly isResumable: boolean
+}
+
+export class FailedSteps {
+  readonly #failures: TrackedFailure[] = []
+  /** The steps that have succeeded since the first failure. */
+  readonly #successes: EndedStep[] = []
+  #hasEarlierEffect = false
+  /** The latest outcome before the function's end, if that was a failure. */
+  #latest: TrackedFailure | undefined
+
+  get isEmpty(): boolean {
+    return this.#failures.length === 0
+  }
+
+  get latest(): StepIdentity | undefined {
+    return this.#latest?.identity
+  }
+
+  /** The failures that the function has never looked at, or could not. */
+  get unnoticed(): StepIdentity[] {
+    return this.#failures
+      .filter(({ tracked, isDropped }) => !tracked.input.isUsed || (isDropped && !mayHaveLost(tracked)))
+      .filter(({ isCollateral }) => !isCollateral)
+      .map(({ identity }) => identity)
+  }
+
+  onAsked(): void {
+    if (this.#latest !== undefined) this.#latest.isAnswered = true
+  }
+
+  onDone(step: PendingStep, askedCount: number, isAfterReturn: boolean): void {
+    if (!isAfterReturn) this.#latest = undefined
+    if (this.isEmpty) this.#hasEarlierEffect ||= hasEffect(step.identity)
+    else this.#successes.push({ ...askedStepOf(step), askedCount })
+  }
+
+  onFailed(
+    step: PendingStep,
+    askedCount: number,
+    { isAfterReturn, isStraggler, hasResult, isResumable }: Circumstances,
+  ): void {
+    const { tracked, cancellation } = step
+    if (!isAfterReturn) this.#latest = undefined
+    if (cancellation?.isLoser === true) return
+    if (hasResult) this.onDone(step, askedCount, isAfterReturn)
+    const failure: TrackedFailure = {
+      ...askedStepOf(step),
+      askedCount,
+      isOnce: isOnce(step) && !hasResult,
+      tracked,
+      isCollateral: cancellation !== undefined || isStraggler,
+      isResumable,
+      isDropped: isAfterReturn,
+      isAnswered: false,
+    }
+    this.#failures.push(failure)
+    if (!isAfterReturn) this.#latest = failure
+  }
+
+  onDropped(step: StepIdentity | undefined): void {
+    const failure = this.#failures.findLast(({ identity }) => identity === step)
+    if (failure !== undefined) failure.isDropped = true
+  }
+
+  /**
+   * The failures that concurrent branches may have outlived. Only a replay without their outcomes can tell whether the later
+   * steps depend on them. Empty if the order of events is enough.
+   */
+  inDoubt(cause: StepIdentity | undefined, askedCount: number): StepIdentity[] {
+    const own = this.#failures.find(({ identity }) => identity === cause)
+    if (own !== undefined && (own.isAnswered || own.askedCount === askedCount)) return []
+    const open = this.#failures.filter((failure) => failure === own || isOpen(failure))
+    return open.some((failure) => failure.askedCount < askedCount) ? open.map(({ identity }) => identity) : []
+  }
+
+  get outcomes(): Pick<Failure, 'failures' | 'successes' | 'hasEarlierEffect'> {
+    const failures = this.#failures.map((failure) => ({ ...failure, isOpen: isOpen(failure) }))
+    return { failures, successes: this.#successes, hasEarlierEffect: this.#hasEarlierEffect }
+  }
+}
+
+/** What the judge needs of a step. Unlike the step itself, this keeps no body or result alive. */
+export function askedStepOf(step: PendingStep): AskedStep {
+  const { id, identity, number, branch, cleanupDepth } = step
+  return { id, identity, number, branch, isOnce: isOnce(step), isCleanup: cleanupDepth !== undefined }
+}
+
+function isOpen({ isAnswered, isCollateral, tracked }: TrackedFailure): boolean {
+  return (isCollateral || !isAnswered) && !hasLost(tracked)
+}

@@ -1,0 +1,838 @@
+/** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
+import { randomBytes } from '@noble/hashes/utils.js'
+import { CardumenError } from '../../base/cardumen-error.ts'
+import { decodeCopy, encode } from '../../base/codec/codec.ts'
+import { isGeneratorFunction } from '../../base/generator-call.ts'
+import { asError, messageOf, textOf } from '../../base/thrown.ts'
+import type { Crypto } from '../../platform/crypto.ts'
+import type { FromReplayer } from '../model/execution-messages.ts'
+import { type AwaitedBodies, entriesMax, type RunHistory, type StepIdentity } from '../model/journal.ts'
+import { type WorkTarget, workTargetOf } from '../model/work-targets.ts'
+import { precedes, type StepPosition } from '../journal/dependencies.ts'
+import { cancellationId, hasEffect, idOf } from '../journal/entries.ts'
+import { type Cancellable, markCancelled, signalOf } from './cancellation/cancellable.ts'
+import { argumentsOf, isRefusalOfRun } from './values/checked-arguments.ts'
+import { graceMs } from './cancellation/cleanup.ts'
+import { discardedTexts } from './values/discarded-results.ts'
+import type { RecordedSteps } from './recorded-steps.ts'
+import { FailedSteps } from './changed-code/failed-steps.ts'
+import {
+  type Branch,
+  dueMsOf,
+  hasUndo,
+  isFailure,
+  isWithheld,
+  type LiveContext,
+  LiveSteps,
+  type Outcome,
+  type PendingStep,
+} from './live-steps.ts'
+import { withCarriedValue } from './values/child-value.ts'
+import { classesOf, hasDeclaredCleanups, hasDeclaredSteps, schemaOf } from './function-flags.ts'
+import { absentResultOf } from './cancellation/passed-over.ts'
+import { PendingSteps } from './pending-steps.ts'
+import { nextPhase, type Phase, type PhaseEvent } from './phase.ts'
+import { type AwaitClocks, PlainAwaits } from './waiting/plain-awaits.ts'
+import { mustTellBranch } from './cancellation/plain-cleanups.ts'
+import { PlainEffects, type PlainHold, refusalOfHold, refusalOfWrite } from './waiting/plain-effects.ts'
+import { withoutUnwantedTime } from './values/planned-time.ts'
+import { mayHaveLost, RaceTracker, unwatched, wrapRaces } from './waiting/races.ts'
+import type { StandIns } from './changed-code/rehearsal.ts'
+import { Scopes } from './waiting/branch-scopes.ts'
+import { SkippedSteps } from './cancellation/skipped-steps.ts'
+import type { KnownClasses } from './values/error-lineage.ts'
+import type { StepErrors } from './values/step-errors.ts'
+import { StepLocations } from './changed-code/step-locations.ts'
+import { type ChildRequest, type Call, labelOf, listOf, stepOver, type StepRequest } from './step-requests.ts'
+import { currentRunOf, interceptRejectionsKey, isInBody, sharedByCopies, type Step, withStep } from './step.ts'
+import { tokenSecretBytes, tokenTextOf } from './values/token-text.ts'
+import { type Undoable, undoDepth, undoNameOf, Undos } from './cancellation/offered-undos.ts'
+import type { Secrecy } from './work-secrecy.ts'
+
+export type DurableFunction = (...args: readonly unknown[]) => unknown
+export type Returned = { readonly result: unknown } | { readonly error: unknown } | { readonly continuation: Call }
+
+export interface CallThread extends KnownClasses, AwaitClocks, Secrecy {
+  /** For the secrets of tokens. Default: the host's Web Crypto. */
+  readonly crypto?: Pick<Crypto, 'randomBytes'>
+  send(message: FromReplayer, isUrgent: boolean): void
+  /** Set in a rehearsal. */
+  readonly standIns?: StandIns
+  /** Lets a test replace what a step does. */
+  intercept?(identity: StepIdentity, request: StepRequest): StepRequest
+  /** Lets a test replace the body of a `step.map`. */
+  mapBodyOf?(name: string): (() => unknown) | undefined
+}
+
+export interface Caller extends LiveContext {
+  thread(): CallThread
+  recorded(): RecordedSteps
+  /** Whether the function could soon be replayed without cutting off a body. */
+  mayReplay(): boolean
+  /** False while older code has records left to replay. */
+  mayAddSteps(): boolean
+  /** Whether the run has ended, and is executed for an operator. */
+  hasEnded(): boolean
+  patched(name: string): boolean
+  nowMs(): number
+  onAsked(step: PendingStep): void
+}
+
+/**
+ * Calls the function of a run with its arguments. Its schemas are asked outside of `step`, since a replay does not ask them.
+ * @param errors - set for a failure handler.
+ */
+export function callWithInput(
+  target: DurableFunction,
+  step: Step,
+  history: RunHistory,
+  thread: Pick<CallThread, 'send'>,
+  errors?: StepErrors,
+): unknown {
+  const call = (args: unknown[]): unknown => {
+    errors?.reviveCauseOf(args[0])
+    return withStep(step, () => callDurableFunction(target, args))
+  }
+  const schemas = schemaOf(target)
+  if (schemas === undefined) return call(withoutUnwantedTime(target, decodeCopy(history.input) as unknown[]))
+  const subject = workTargetOf(target)?.functionName ?? (target.name || 'the function')
+  const outputs = argumentsOf(schemas, history, subject, (input) => thread.send({ kind: 'accepted', input }, false))
+  const callWithOutputs = (args: unknown[]): unknown => schemas.withOutputs(() => call(args))
+  return outputs instanceof Promise ? outputs.then(callWithOutputs) : callWithOutputs(outputs)
+}
+
+/** `run-ends.ts` cuts stored stack traces at this function's name. */
+function callDurableFunction(target: DurableFunction, args: readonly unknown[]): unknown {
+  return target(...args)
+}
+
+/** Where a step is asked for. */
+interface Site extends Pick<PendingStep, 'branch' | 'cleanupDepth'> {
+  /** The option `repeatable` of the enclosing `step.cleanup`. */
+  readonly isRepeatable?: boolean | undefined
+}
+
+const owedTexts = {
+  open: 'was not undone.',
+  unknown: 'may have taken effect, and was not undone.',
+  child: 'has a child that was not undone: give the call an undo.',
+}
+
+export class FunctionCall {
+  readonly step: Step
+  readonly live: LiveSteps
+  readonly pending: PendingSteps
+  readonly plainAwaits: PlainAwaits
+  readonly locations = new StepLocations<PendingStep>()
+  readonly failed = new FailedSteps()
+  /** Set for a function of a work. */
+  target: WorkTarget | undefined
+  name = ''
+  #phase: Phase = { kind: 'running' }
+  /** How the function has ended. That can happen in any phase. */
+  returned: Returned | undefined
+  askedCount = 0
+  /** How far the function has got: the number of steps that it has asked for, and of branches that have ended. */
+  progress = 0
+  /** How many steps the function had asked for when it ended. */
+  askedAtReturn = Infinity
+  scopes: Scopes | undefined
+  /** Created on first use, since most runs have no undo. */
+  undos: Undos | undefined
+  /** The number of the first step that has taken effect. */
+  #firstEffect = Infinity
+  /** By branch, the number of the first effect that no undo takes back. Cleanups are left out. */
+  readonly #firstLasting = new Map<StepPosition['branch'], number>()
+  /** The number of the first step with an effect or a message that no undo takes back. */
+  firstKept = Infinity
+  /** The steps whose results a scope wants delivered in a replay. The replayer resets it in each turn. */
+  toDeliver: StepIdentity[] | undefined
+  /** The steps that the cancellation has rejected, each with its success if that came all the same. */
+  rejected: Map<PendingStep, Outcome | undefined> | undefined
+  /** The calls that were still pending at `noteLeftOvers`. */
+  #leftCalls: readonly PendingStep[] | undefined
+  /** Sentences that the run reports as its problem after its end. */
+  readonly remarks: string[] = []
+  /** Set once the cancelled function hangs in a loop that swallows its cancellation. It is a sentence for the run's error. */
+  endlessLoop: string | undefined
+  /** Whether the function or one of its branches has read `step.signal`. */
+  hasSignal = false
+  /** The function states that no plain step in `catch` or `finally` undoes an earlier one. */
+  areCleanupsDeclared = false
+  /** Created when a cancellation first concerns a step. */
+  skipped: SkippedSteps | undefined
+  /** Created by the first write or lock outside of a step. */
+  effects: PlainEffects | undefined
+  readonly #root: Cancellable = {}
+  /** Its journal or its declaration says so. */
+  #isKnownToHaveSteps: boolean
+  #refusals = 0
+  #latestOutcomeAtMs = 0
+  readonly #races = new RaceTracker()
+  readonly #run: Step['run']
+  readonly #caller: Caller
+  readonly #carried: Uint8Array | undefined
+  #hasCausedRejection = false
+  #onOutlived: (() => void) | undefined
+  /** By explicit child key, the ids of the steps that have called that child, and may still await it. */
+  #callsByKey: Map<string, { readonly ids: Set<string>; readonly isShared: boolean }> | undefined
+
+  constructor(history: RunHistory, caller: Caller) {
+    this.#run = currentRunOf(history)
+    this.#carried = history.carried
+    this.#isKnownToHaveSteps = history.journal.some((entry) => 'type' in entry)
+    this.#caller = caller
+    this.live = new LiveSteps(history, caller)
+    this.pending = new PendingSteps(this.live)
+    this.plainAwaits = new PlainAwaits(this, caller.thread(), () => caller.onChange())
+    // V8 allocates a function in the old generation if it is assigned to a property where it is written.
+    const onHiddenInput = (): void => this.plainAwaits.activities.onRace()
+    this.#races.onHiddenInput = onHiddenInput
+    this.step = this.#stepIn({ branch: undefined, cleanupDepth: undefined })
+  }
+
+  get phase(): Phase {
+    return this.#phase
+  }
+
+  /** The function gets no more steps or outcomes. Only its undos still run. */
+  get isLeft(): boolean {
+    return this.#phase.kind === 'undoing' || this.#phase.kind === 'settling'
+  }
+
+  /** Whether the function has returned a result, and code that it has not awaited may still ask for steps. */
+  get mayHaveLateSteps(): boolean {
+    if (this.#phase.kind !== 'returning' || 'continuation' in (this.returned as Returned)) return false
+    return this.askedCount > 0 || this.#isKnownToHaveSteps
+  }
+
+  changePhase(event: PhaseEvent): void {
+    this.#phase = nextPhase(this.#phase, event)
+  }
+
+  /** Reads the function's marks. Call this before its first step. */
+  onCalled(target: DurableFunction): void {
+    this.areCleanupsDeclared = hasDeclaredCleanups(target)
+    if (this.areCleanupsDeclared) this.live.hasPlainCleanups = false
+    this.live.values.classes = classesOf(target)
+    this.#isKnownToHaveSteps ||= hasDeclaredSteps(target)
+    this.target = workTargetOf(target)
+    this.name = this.target?.functionName ?? target.name
+  }
+
+  async call(target: DurableFunction, history: RunHistory): Promise<void> {
+    const errors = history.isHandler === true ? this.#caller.errors : undefined
+    wrapRaces()
+    try {
+      if (isGeneratorFunction(target))
+        throw new TypeError('A generator cannot be a durable function: use an async function.')
+      this.onReturned({ result: await callWithInput(target, this.step, history, this.#caller.thread(), errors) })
+    } catch (error) {
+      this.onReturned({ error })
+    }
+  }
+
+  /** Set if the function has thrown because its schemas refuse the run's arguments, and not those of a function that it calls. */
+  get refusal(): CardumenError | undefined {
+    const error = this.returned !== undefined && 'error' in this.returned && this.returned.error
+    return isRefusalOfRun(error) ? error : undefined
+  }
+
+  /** A function with steps stands still from here on, but one without them is the work itself. */
+  onClosed(): void {
+    if (this.returned === undefined && this.askedCount === 0) this.#onOutlived ??= this.#caller.onOutliving()
+  }
+
+  onReturned(returned: Returned): void {
+    this.#onOutlived?.()
+    if (this.returned === undefined) {
+      this.returned = returned
+      this.changePhase({ kind: 'error' in returned ? 'threw' : 'returned' })
+      this.askedAtReturn = this.askedCount
+      this.effects?.onEnded(this.askedCount > 0)
+    }
+    this.#caller.onChange()
+  }
+
+  /** @throws CardumenError `not-durable` if the run has steps. */
+  onWrite(name: string): void {
+    if (this.askedCount === 0 && !this.#isKnownToHaveSteps) return (this.effects ??= new PlainEffects()).addWrite(name)
+    const refusal = refusalOfWrite(name)
+    // The function may catch the error, or not await the write.
+    if (!this.remarks.includes(refusal.message)) this.remarks.push(refusal.message)
+    this.#expectRejections()
+    throw refusal
+  }
+
+  /** @throws CardumenError `not-durable` if a step is pending. */
+  onHold(hold: PlainHold): void {
+    const [step] = this.pending.values()
+    if (step === undefined) return (this.effects ??= new PlainEffects()).addHold(hold)
+    this.#expectRejections()
+    throw refusalOfHold(hold, labelOf(step.identity))
+  }
+
+  onBranchEnded(branch: Branch): void {
+    branch.hasEnded = true
+    this.progress++
+  }
+
+  onWon(winner: Branch): void {
+    this.undos?.onWon(winner)
+  }
+
+  onDropped(error: unknown): void {
+    this.failed.onDropped(this.#caller.errors.stepThatCaused(error))
+  }
+
+  /**
+   * Reports steps that a successful attempt replayed from records made after an earlier failure. Only the function's
+   * author knows whether they are really the same steps.
+   */
+  noteSkipped(steps: readonly StepIdentity[]): void {
+    const labels = steps.filter(hasEffect).map(labelOf)
+    if (labels.length === 0 || !this.areCleanupsDeclared) return
+    this.remarks.push(
+      `The run did not repeat ${listOf(labels)}, which ran after an earlier failure: give the steps in catch names of their own, and put those in finally into step.cleanup.`,
+    )
+  }
+
+  /** Reports that no undos ran, because the run failed without its function throwing, for example at a limit. */
+  noteNotUndone(): void {
+    const latest = this.undos?.latest
+    if (latest === undefined) return
+    this.remarks.push(
+      `The undos of ${labelOf(latest.step.identity)} and earlier steps have not run, since its function did not throw: fix the cause and retry the run.`,
+    )
+  }
+
+  /** Reports the effects that no undo has dealt with. Call this when the run ends for good. */
+  noteOwed(hasSucceeded: boolean): void {
+    this.live.withdrawAnnounced()
+    for (const { step, reason } of this.#caller.writer.ledger?.owed(hasSucceeded) ?? [])
+      if (reason !== 'failed') this.remarks.push(`The ${labelOf(step)} ${owedTexts[reason]}`)
+    this.remarks.push(...this.remarksOnRestartedUndos)
+  }
+
+  remarksOnDiscarded(hasSucceeded: boolean): string[] {
+    return discardedTexts(this.#caller.writer, hasSucceeded)
+  }
+
+  /** The body of a transaction need not be idempotent, so its author may expect the same of its plain `undo`. */
+  get remarksOnRestartedUndos(): string[] {
+    return [...(this.#caller.writer.ledger?.restarted ?? [])].flatMap((id) => {
+      const step = this.undos?.offered.get(id)?.step
+      if (step?.request.type !== 'step' || step.request.isTransaction !== true || step.request.hasUndoTransaction)
+        return []
+      return `The undo of ${labelOf(step.identity)} was interrupted, and may have written twice: use undoTransaction.`
+    })
+  }
+
+  /** When the undos of a failed function may begin. A child that may still use their steps gets the grace of a body. */
+  get undosDueAtMs(): number {
+    const isAwaited = (step: PendingStep): boolean =>
+      this.live.childOutcomeOf(step) === undefined && this.undos?.followsOpen(step) === true
+    return !this.isLeft && this.#leftCalls?.some(isAwaited) === true ? this.#latestOutcomeAtMs + graceMs : 0
+  }
+
+  get hasLeftChildren(): boolean {
+    return (this.#leftCalls?.length ?? 0) > 0
+  }
+
+  /** Notes the children that a failed or cancelled run leaves behind: those with undos, and those that may build on its undone steps. */
+  noteLeftChildren(): void {
+    const { writer, clock } = this.#caller
+    for (const step of this.#leftCalls ?? []) {
+      const arrival = this.live.childOutcomeOf(step)
+      const isOwed =
+        arrival === undefined
+          ? this.undos?.followsOpen(step) === true || this.undos?.followsUndone(step)
+          : arrival.hasOpenUndos
+      if (isOwed === true && writer.ledger?.get(step.id)?.reason !== 'child')
+        writer.note(step.identity, 'child', clock.wallMs())
+    }
+  }
+
+  /** Notes the bodies that an earlier execution may have been running when it was cut off. */
+  noteCutOff(): void {
+    const nowMs = this.#caller.clock.wallMs()
+    const rejected = [...(this.rejected ?? [])].flatMap(([step, success]) => (success === undefined ? step : []))
+    for (const step of [...this.live.waiting, ...rejected]) if (dueMsOf(step) <= nowMs) this.live.noteDoubt(step, true)
+  }
+
+  /** Whether a retry would keep an effect that a cleanup at this position may have undone. */
+  keepsEffectBefore(position: StepPosition): boolean {
+    if (this.undos?.hasOpenBefore(position) === true) return true
+    return [...this.#firstLasting].some(([branch, number]) => precedes({ branch, number }, position))
+  }
+
+  #noteLasting({ branch, number }: StepPosition): void {
+    if (number < (this.#firstLasting.get(branch) ?? Infinity)) this.#firstLasting.set(branch, number)
+  }
+
+  hasRecordedUndo(id: string): boolean {
+    return this.#caller.recorded().hasUndoOf(id)
+  }
+
+  /** The `step` of the function, or of one branch of a `step.all` or `step.race`. */
+  #stepIn(site: Site): Step {
+    const { branch, cleanupDepth } = site
+    const depth = branch?.lineage.length ?? 0
+    const caller = this.#caller
+    const prefix = branch?.prefix ?? ''
+    return stepOver({
+      onActivity: (activity) => this.plainAwaits.activities.add(activity, branch),
+      replayer: caller.run,
+      tracker: this.#races,
+      run: this.#run,
+      ask: (name, request) => this.#ask(prefix + name, request, site),
+      signal: () => {
+        this.hasSignal = true
+        const cancellable = cleanupDepth === depth ? {} : (branch ?? this.#root)
+        return signalOf(cancellable, this.#cancelledAround(site)[0]?.cancellation)
+      },
+      cleanUp: (work, isRepeatable = site.isRepeatable) =>
+        withStep(this.#stepIn({ branch, cleanupDepth: depth, isRepeatable }), work),
+      log: (...values) => void caller.run.output.print('log', values.map(textOf).join(' '), undefined),
+      onRefused: () => this.#expectRejections(),
+      askedCount: () => this.askedCount,
+      dropUndos: () => this.#askPointOfNoReturn(site),
+      patched: (name) => caller.patched(name),
+      now: () => Math.floor(isInBody() ? caller.clock.wallMs() : caller.nowMs()),
+      mapBodyOf: (name) => caller.thread().mapBodyOf?.(prefix + name),
+      openScope: (request) => {
+        this.scopes ??= new Scopes(this, () => caller.onChange())
+        return this.scopes.open(request, branch, (inner, work) =>
+          withStep(this.#stepIn({ ...site, branch: inner }), work),
+        )
+      },
+      drawToken: (lifeMs) => {
+        const { clock, crypto = { randomBytes } } = caller.thread()
+        return tokenTextOf(this.#run.key, clock.wallMs() + lifeMs, crypto.randomBytes(tokenSecretBytes))
+      },
+      continueAs: (continuation) => this.onReturned({ continuation }),
+      ownTarget: () => this.target,
+      exportNameOf: (target) => caller.thread().exportNameOf(target),
+      encode: (value, subject) => this.live.values.encodeArguments(value, subject),
+    })
+  }
+
+  /**
+   * The cancelled branches and run that enclose a site, innermost first. `step.cleanup` shields a site from the
+   * cancellations outside it.
+   */
+  #cancelledAround({ branch, cleanupDepth }: Site): Cancellable[] {
+    if (branch === undefined && this.#root.cancellation === undefined) return []
+    const around: Cancellable[] = [...(branch?.lineage ?? []), this.#root]
+    if (cleanupDepth !== undefined) around.length -= cleanupDepth + 1
+    return around.filter(({ cancellation }) => cancellation !== undefined)
+  }
+
+  #ask(name: string, asked: StepRequest, site: Site): Promise<unknown> {
+    if (this.isLeft) return never()
+    this.effects?.checkStep(name)
+    const request = 'target' in asked ? withCarriedValue(asked, this.target, this.#carried) : asked
+    const cancelled = this.#cancelledAround(site)[0] ?? this.#cancelledBeforeEnd(name, request, site)
+    const cancellation = cancelled?.cancellation
+    if (cancelled !== undefined && cancellation !== undefined) {
+      if (!this.live.hasPlainCleanups) {
+        this.#cancellableOf(site).hasLateSuccess = false
+        return this.#skip(name, request, cancelled) ?? this.#refuse(name, cancellation)
+      }
+      if (mustTellBranch(name, site.branch)) return this.#refuse(name, cancellation)
+    }
+    const isCleanup = site.cleanupDepth !== undefined && cancellation === undefined
+    if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
+    const { step, promise } = this.#add(name, request, site)
+    if (this.returned === undefined) this.failed.onAsked()
+    for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
+    this.undos?.onAsked(step, step.isRepeatable)
+    this.askedCount++
+    this.progress++
+    return promise
+  }
+
+  /**
+   * A run that has ended begins no cleanup by itself. Its code reaches one without a record if that follows a skipped step which
+   * an operator has run, or if such a step was moved into `step.cleanup`. The run then owes the cleanup in the same way.
+   */
+  #cancelledBeforeEnd(name: string, { type }: StepRequest, site: Site): Cancellable | undefined {
+    if (site.cleanupDepth === undefined || !this.#caller.hasEnded()) return undefined
+    if (this.#caller.writer.ledger?.skips.isEmpty !== false) return undefined
+    const id = idOf({ type, name, occurrence: this.locations.countOf(name) })
+    if (this.#caller.recorded().firstOf(id) !== undefined) return undefined
+    return this.#cancelledAround({ ...site, cleanupDepth: undefined })[0]
+  }
+
+  /** Returns the step's result if an operator has run it. The function then shows which steps follow it. */
+  #skip(name: string, request: StepRequest, cancelled: Cancellable): Promise<unknown> | undefined {
+    const asked = { type: request.type, name, occurrence: this.locations.countOf(name) }
+    const identity = this.#needSkipped().add(asked, request, cancelled)
+    if (identity === undefined) return undefined
+    this.#caller.thread().standIns?.onSkipped?.(identity)
+    return this.#requestedResultOf(identity)
+  }
+
+  #requestedResultOf(identity: StepIdentity): Promise<unknown> | undefined {
+    const value = this.#caller.writer.ledger?.skips.results.get(idOf(identity))
+    return value && Promise.try(() => this.#resultOf({ identity }, value))
+  }
+
+  #needSkipped(): SkippedSteps {
+    return (this.skipped ??= new SkippedSteps(this.#caller.writer))
+  }
+
+  /**
+   * Rejects a step of cancelled code. After `entriesMax` refusals the step hangs instead, which stops a loop that
+   * swallows every error. A lower limit would also stop a long loop that does end, and so lose the cleanup behind it.
+   */
+  #refuse(name: string, cancellation: Error): Promise<never> {
+    if (++this.#refusals === entriesMax) {
+      const remark = `The run was left at "${name}", in a loop that kept catching its cancellation: rethrow that error.`
+      this.remarks.push(remark)
+      if (this.#root.cancellation !== undefined) this.endlessLoop = remark
+      this.#caller.onChange()
+    }
+    if (this.#refusals >= entriesMax) return never()
+    this.#expectRejections()
+    const refusal = Promise.reject(cancellation)
+    // The function may await the step later, or never.
+    refusal.catch(() => undefined)
+    return refusal
+  }
+
+  /**
+   * A step that succeeds in a cancelled branch throws first, since a cleanup of the branch may rely on that. If the branch
+   * then takes no step, a replay gives it the result, which the function needs to undo the step. The scope waits for that.
+   */
+  awaitsWithheld(branches: readonly Branch[]): boolean {
+    const steps = branches.flatMap(({ withheld = [], hasReacted }) => (hasReacted ? [] : withheld))
+    if (steps.length > 0 && this.#caller.mayReplay()) {
+      this.toDeliver = [...(this.toDeliver ?? []), ...steps]
+      return true
+    }
+    for (const step of branches.flatMap(({ withheld = [] }) => withheld.splice(0)))
+      this.remarks.push(
+        `The ${labelOf(step)} has succeeded, but its cancelled branch did not get the result: give it an undo.`,
+      )
+    return false
+  }
+
+  #needUndos(): Undos {
+    return (this.undos ??= new Undos(this.#caller.writer, this))
+  }
+
+  #cancellableOf({ branch }: Site): Cancellable {
+    return branch ?? this.#root
+  }
+
+  /** Code that has swallowed its cancellation would drop the undos, and then have all its steps refused. */
+  #askPointOfNoReturn(site: Site): Promise<void> {
+    const cancellation = this.live.hasPlainCleanups ? undefined : this.#cancelledAround(site)[0]?.cancellation
+    if (cancellation !== undefined && this.#cancellableOf(site).hasLateSuccess !== true)
+      return this.#refuse('step.pointOfNoReturn', cancellation)
+    this.#dropUndos(site.branch)
+    return Promise.resolve()
+  }
+
+  #dropUndos(branch: Branch | undefined): void {
+    if (this.isLeft) return
+    this.firstKept = Math.min(this.firstKept, this.#firstEffect)
+    this.#noteLasting({ branch: undefined, number: this.#firstEffect })
+    this.#needUndos().drop(branch)
+    this.#caller.onChange()
+  }
+
+  /** Asks for the undo of the latest step that has succeeded in these branches. Returns false if there is none. */
+  undoLatestIn(branches: readonly Branch[], from: number, areLosers: boolean): boolean {
+    const undoable = this.undos?.nextIn(new Set(branches), from, this.#caller.mayAddSteps())
+    if (undoable === undefined) return false
+    undoable.scope = branches
+    this.undo(undoable, areLosers)
+    return true
+  }
+
+  undo(undoable: Undoable, isLoser = false): void {
+    const { id, identity, branch } = undoable.step
+    this.undos?.onUndoing(undoable, this.askedCount, isLoser)
+    const { step, promise } = this.#add(undoNameOf(undoable), undoable.request, { branch, cleanupDepth: undoDepth })
+    step.location.undoes = id
+    promise.catch((error: unknown) => {
+      this.undos?.onUndoFailed(undoable)
+      this.remarks.push(`The undo of ${labelOf(identity)} has failed: ${messageOf(error)}`)
+    })
+  }
+
+  /** Asks for an undo or a skipped step on behalf of an operator. */
+  askOnRequest(name: string, request: StepRequest, occurrence: number): PendingStep {
+    this.#races.onOutcome()
+    const { step } = this.#add(name, request, { branch: undefined, cleanupDepth: undoDepth }, occurrence)
+    step.location.isRequested = true
+    return step
+  }
+
+  /** Aborts `step.signal` without a record, for a function that has no steps or gets no more. */
+  abortSignal(reason: Error): void {
+    signalOf(this.#root, reason)
+  }
+
+  /** Abandons the function: its pending steps never settle. */
+  leave(): void {
+    this.changePhase({ kind: 'left' })
+    this.pending.drop([...this.pending.values()])
+    this.live.waiting.clear()
+  }
+
+  #add(
+    name: string,
+    request: StepRequest,
+    { branch, cleanupDepth, isRepeatable }: Site,
+    occurrence = this.locations.countOf(name),
+  ): { step: PendingStep; promise: Promise<unknown> } {
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>()
+    const position = { type: request.type, name, occurrence }
+    const id = idOf(position)
+    const sharer = 'key' in request ? this.#useKey(request.key, request, id) : undefined
+    const repeats = this.#caller.recorded().repeatsOf(id, request)
+    const identity = repeats === undefined ? position : { ...position, repeats }
+    const step: PendingStep = {
+      id,
+      identity,
+      number: this.askedCount,
+      branch,
+      cleanupDepth,
+      isRepeatable: request.type === 'step' && (request.repeatable ?? isRepeatable) === true,
+      request: this.#caller.thread().intercept?.(identity, request) ?? request,
+      tracked: this.#races.onAsked(promise, identity, 'map' in request ? request.map : undefined),
+      location: this.locations.locationOf(request.type === 'step' ? request.body : undefined),
+      resolve,
+      reject(error) {
+        // The function may await the step later, or never.
+        const { isUsed = false } = step.tracked.input
+        void unwatched(() => promise.catch(() => undefined))
+        step.tracked.input.isUsed = isUsed
+        reject(error)
+      },
+      needsLength: 0,
+      latest: undefined,
+      isInherited: false,
+      beganAtMs: undefined,
+      cancellation: undefined,
+      abortedCount: 0,
+    }
+    if (sharer !== undefined) for (const each of [sharer, step]) each.sharesChild = true
+    if (hasUndo(step) && cleanupDepth === undefined) step.location.hasUndo = true
+    if (cleanupDepth !== undefined && cleanupDepth !== undoDepth) step.location.isCleanup = true
+    if (request.type === 'step' && this.#caller.writer.ledger?.get(id) !== undefined) step.mayHaveEffect = true
+    this.pending.set(id, step)
+    branch?.lineage.forEach(({ steps }) => steps.add(step))
+    this.locations.onAsked(step)
+    this.#caller.onAsked(step)
+    return { step, promise }
+  }
+
+  /** Whether this is a cleanup, and an ordinary step that it may concern has no outcome yet. */
+  isOvertaking({ location, branch, number }: PendingStep): boolean {
+    if (location.isCleanup !== true) return false
+    for (const step of (branch?.steps ?? this.pending).values()) {
+      if (step.number >= number) return false
+      if (step.cleanupDepth === undefined && hasEffect(step.identity) && !mayHaveLost(step.tracked)) return true
+    }
+    return false
+  }
+
+  /**
+   * Refuses a key in use, unless the child is shared: any other reports to only one step, and a second start would discard
+   * its outcome. Returns the oldest step that awaits the child too.
+   */
+  #useKey(key: string, { type, onConflict }: ChildRequest, id: string): PendingStep | undefined {
+    const isShared = onConflict === 'use-existing'
+    const calls = this.#callsByKey?.get(key)
+    const other = calls && this.#oldestPendingOf(calls.ids)
+    if (key === this.#run.key || (other !== undefined && !(isShared && calls?.isShared === true)))
+      throw new CardumenError(
+        'run-exists',
+        `The key "${key}" is that of this run, or of a child that it still awaits: choose another.`,
+      )
+    if (type === 'call') (this.#callsByKey ??= new Map()).set(key, { ids: (calls?.ids ?? new Set()).add(id), isShared })
+    return other
+  }
+
+  /** Removes the ids of the older steps. */
+  #oldestPendingOf(ids: Set<string>): PendingStep | undefined {
+    for (const id of ids) {
+      const step = this.pending.get(id)
+      if (step !== undefined) return step
+      ids.delete(id)
+    }
+    return undefined
+  }
+
+  settle(step: PendingStep, outcome: Outcome): void {
+    this.pending.onDelivered(step, outcome, this.askedCount)
+    this.locations.after = step.id
+    this.#latestOutcomeAtMs = outcome.atMs
+    this.#races.onOutcome(step.tracked)
+    if (outcome.isPassedOver === true) return step.resolve(absentResultOf(step.identity))
+    if ((step.location.undoes ?? step.location.isRequested) === undefined) this.#note(step, outcome)
+    const { standIns } = this.#caller.thread()
+    if (isFailure(outcome) || standIns !== undefined) this.#expectRejections()
+    if (!isFailure(outcome)) this.#resolve(step, outcome.value, standIns)
+    else if (step.cancellation?.isOfRun === true) this.#settleCancelled(step, step.cancellation.error)
+    else step.reject(this.#caller.errors.revive(decodeCopy(outcome.abort ?? outcome.value), step.identity))
+  }
+
+  /** The run may have owed the step, and an operator may have run it since. */
+  #settleCancelled(step: PendingStep, cancellation: Error): void {
+    const result = this.#requestedResultOf(step.identity)
+    if (result === undefined) step.reject(cancellation)
+    else step.resolve(result)
+  }
+
+  #resolve(step: PendingStep, value: Uint8Array, standIns: StandIns | undefined): void {
+    const onIncomplete = (problem: string): unknown =>
+      this.remarks.push(`The run continued with an incomplete result. ${problem}`)
+    let result: unknown
+    try {
+      result = this.#resultOf(step, value, onIncomplete)
+    } catch (cause) {
+      const message = `The result of ${labelOf(step.identity)} cannot be restored: ${messageOf(cause)}`
+      this.#expectRejections()
+      return step.reject(new CardumenError('cannot-travel', message, { executed: 'yes', cause }))
+    }
+    step.resolve(standIns === undefined ? result : standIns.resultOf(step, result))
+  }
+
+  #resultOf(
+    { identity }: Pick<PendingStep, 'identity'>,
+    value: Uint8Array,
+    onIncomplete?: (problem: string) => unknown,
+  ): unknown {
+    return identity.type === 'call' ? decodeCopy(value) : this.live.values.resultOf(value, onIncomplete)
+  }
+
+  /** Notes what the undos and another attempt must know of an outcome. */
+  #note(step: PendingStep, outcome: Outcome): void {
+    const hasResult = outcome.kind === 'done'
+    const isAfterReturn = this.returned !== undefined
+    const { branch, cancellation } = step
+    const cancellable = this.#cancellableOf(step)
+    if (cancellation !== undefined && cancellable.cancellation !== undefined) {
+      cancellable.hasLateSuccess = !isFailure(outcome)
+      cancellable.wasTold = isFailure(outcome)
+      if (!isFailure(outcome) && !this.live.hasPlainCleanups)
+        this.#needSkipped().onLateSuccess(step.id, encode(this.#caller.errors.recordOf(cancellation.error)))
+    }
+    this.#noteEffect(step, outcome)
+    if (hasResult && branch?.cancellation !== undefined && cancellation !== undefined) {
+      if (outcome.isLate === true) branch.hasLateResult = true
+      else if (isWithheld(step, outcome)) {
+        branch.withheld ??= []
+        branch.withheld.push(step.identity)
+        this.#caller.thread().standIns?.onWithheld?.(step)
+      }
+    }
+    if (!isFailure(outcome)) return this.failed.onDone(step, this.askedCount, isAfterReturn)
+    this.failed.onFailed(step, this.askedCount, {
+      isAfterReturn,
+      hasResult,
+      isResumable: hasResult || outcome.arrival === undefined || outcome.isResumable === true,
+      isStraggler: this.pending.isStraggler(step),
+    })
+  }
+
+  /** @param outcome - undefined if the step will get none. */
+  #noteEffect(step: PendingStep, outcome: Outcome | undefined): void {
+    const { id, request, identity, number, location } = step
+    const { writer } = this.#caller
+    const hasResult = outcome?.kind === 'done'
+    if (hasResult ? request.type !== 'sleep' : this.#childKeepsResults(step, outcome)) {
+      if (hasEffect(identity)) this.#firstEffect = Math.min(this.#firstEffect, number)
+      const isTakenBack = hasUndo(step) || this.undos?.isRepeatedByRetry(step) === true
+      const stays = !hasResult || !isTakenBack || writer.ledger?.released.has(id) === true
+      if (stays) this.firstKept = Math.min(this.firstKept, number)
+      if (stays && hasEffect(identity) && location.isCleanup !== true) this.#noteLasting(step)
+      this.undos?.setKept(step, true)
+    }
+    const isListed = writer.ledger?.get(id) !== undefined
+    if (!isListed && !(location.hasUndo === true && (hasResult || this.hasRecordedUndo(id)))) return
+    const undo = 'undo' in request && location.hasUndo === true ? request.undo : undefined
+    this.#needUndos().add(
+      { step, askedCount: this.askedCount, atMs: outcome?.atMs ?? Infinity },
+      hasResult
+        ? undo?.ofResult(() => this.#resultOf(step, outcome.value))
+        : undo?.ofUnknown?.(outcome?.stepKey ?? this.live.keyOf(step)),
+    )
+  }
+
+  /** A child that has not ended is assumed to. */
+  #childKeepsResults(step: PendingStep, outcome: Outcome | undefined): boolean {
+    if (outcome !== undefined || step.latest?.kind !== 'child') return outcome?.keepsResults === true
+    const arrival = this.live.childOutcomeOf(step)
+    return arrival?.isFailure !== true || arrival.keepsResults === true
+  }
+
+  /** Notes the effects of the steps whose outcomes the function has not got. Call this when they have stopped. */
+  noteLeftOvers(): void {
+    if (this.#leftCalls !== undefined) return
+    // A shared child has no undo that the run could owe.
+    this.#leftCalls = [...this.pending.values()].filter(
+      ({ request, latest }) => request.type === 'call' && latest !== undefined && request.onConflict !== 'use-existing',
+    )
+    this.live.withdrawAnnounced()
+    for (const [step, outcome] of this.rejected ?? []) this.#noteEffect(step, outcome)
+    for (const step of this.pending.values()) this.#noteEffect(step, undefined)
+  }
+
+  /** The bodies whose outcomes the function must still get if it is cancelled now. */
+  get awaitedBodies(): AwaitedBodies | undefined {
+    if (!this.live.hasPlainCleanups) return 'all'
+    return [...this.pending.values()].some(hasUndo) ? 'undoable' : undefined
+  }
+
+  /** Returns the steps that are rejected at once. */
+  cancel(error: Error, awaits: AwaitedBodies | undefined, children: readonly string[]): readonly PendingStep[] {
+    const steps = [...this.pending.values()]
+    const isAwaited = (step: PendingStep): boolean =>
+      step.request.type === 'step' && (awaits === 'all' || (awaits === 'undoable' && hasUndo(step)))
+    const rejected = steps.filter((step) => !isAwaited(step))
+    if (!this.live.hasPlainCleanups) this.#notePendingBodies(steps)
+    this.pending.drop(rejected)
+    this.live.cancel(rejected, error, children)
+    this.pending.cancelWith({ error, together: steps.filter(isAwaited), isLoser: false, isOfRun: true })
+    this.locations.after = cancellationId
+    this.#races.onOutcome()
+    this.#expectRejections()
+    this.scopes?.onCancelled(steps, undefined, error)
+    markCancelled(this.#root, error)
+    for (const step of rejected) step.reject(error)
+    return rejected
+  }
+
+  /** A cancellation between two steps finds the second one pending, and that may be in a `finally`. */
+  #notePendingBodies(steps: readonly PendingStep[]): void {
+    for (const step of steps) {
+      if (step.request.type !== 'step' || step.cleanupDepth !== undefined || step.mustResume === true) continue
+      const hasBegun = !this.live.waiting.has(step) || step.latest !== undefined
+      this.#needSkipped().addPending(step.identity, step.request, hasBegun)
+    }
+  }
+
+  #expectRejections(): void {
+    this.#hasCausedRejection = true
+    sharedByCopies[interceptRejectionsKey]?.()
+  }
+
+  /** What an unhandled rejection between the steps means for the run. `foreign`: no step or stand-in can have caused it. */
+  judgeRejection(reason: unknown): Error | 'foreign' | 'expected' {
+    if (!this.#hasCausedRejection) return 'foreign'
+    const source = this.#caller.errors.stepThatCaused(reason) ?? (reason as object)
+    if (this.#caller.thread().standIns !== undefined || this.pending.cancelled?.has(source) === true) return 'expected'
+    const message = `A promise was rejected and not handled: ${messageOf(reason)}`
+    return new CardumenError('handler-failed', message, { executed: 'yes', cause: asError(reason) })
+  }
+}
+
+function never(): Promise<never> {
+  return new Promise(() => undefined)
+}

@@ -1,0 +1,28 @@
+/**
+ * Lets the executions of a thread share a turn of its clock. That saves a timer for each, and their outcomes reach their
+ * owners together, so that one claim follows them all.
+ */
+import type { Clock } from '../../platform/clock.ts'
+
+const dueTasks = new WeakMap<Clock, (() => void)[]>()
+
+/** Like `clock.soon`, but the promises that the task settles continue only after the other tasks. So it should be brief. */
+export function inSharedTurn(clock: Clock, task: () => void): void {
+  const known = dueTasks.get(clock)
+  const tasks = known ?? []
+  if (known === undefined) dueTasks.set(clock, tasks)
+  if (tasks.push(task) === 1) clock.soon(() => runAll(clock, tasks.splice(0)))
+}
+
+function runAll(clock: Clock, tasks: readonly (() => void)[]): void {
+  let begunCount = 0
+  try {
+    for (const task of tasks) {
+      begunCount++
+      task()
+    }
+  } catch (error) {
+    for (const task of tasks.slice(begunCount)) inSharedTurn(clock, task)
+    throw error
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * Detects whether a function is working between its steps, in a *plain await*: an `await` of anything but a step.
+ *
+ * An `await` cannot be seen, but there are two signs of it. The code has started a timer or a request that has not ended. Or
+ * there is no step that it could be awaiting. While code works, its run does not sleep or end, its scope does not settle, and a replay
+ * does not get ahead of it. Neither sign proves that the code will go on, so each wait is limited, and ends in a report.
+ * A run that only may be working gives up its slot meanwhile (`../../runs/execute/parked-executions.ts`).
+ */
+import type { Cancel, Clock } from '../../../platform/clock.ts'
+import { Activities, awakeMsMax } from './activities.ts'
+import { graceMs } from '../cancellation/cleanup.ts'
+import type { Branch, PendingStep } from '../live-steps.ts'
+import { labelOf, listOf } from '../step-requests.ts'
+
+/** The end of an activity causes no event, so activities are polled at this interval. */
+const pollMs = 10
+/** Without an activity, only the limits have to be checked. */
+const limitCheckMs = 1_000
+/** An await that ends within this time costs less than giving up the slot and claiming it again. */
+const briefMs = 50
+
+interface PlainAwait {
+  /** Undefined for the function itself. */
+  readonly branch: Branch | undefined
+  /** The label of the activity, if there is one. */
+  readonly label?: string
+  readonly isLasting: boolean
+  readonly durationMs?: number | undefined
+}
+
+/** The part of `FunctionCall` that `PlainAwaits` reads. */
+interface AwaitingCall {
+  readonly progress: number
+  readonly returned: unknown
+  readonly isLeft: boolean
+  readonly mayHaveLateSteps: boolean
+  readonly pending: ReadonlyMap<string, PendingStep>
+  readonly scopes: { stepless(pendingCount: number): Iterable<readonly [Branch, 'all' | 'race']> } | undefined
+}
+
+export interface AwaitClocks {
+  readonly clock: Clock
+  /** The clock that activities run on, if it is not `clock`. A test skips time only on `clock`. */
+  readonly activityClock?: Pick<Clock, 'after'> | undefined
+}
+
+export class PlainAwaits {
+  readonly activities = new Activities<Branch | undefined>()
+  /** After the first plain await, the order of outcomes alone does not say how far the function has got. */
+  hasSeenAny = false
+  readonly #call: AwaitingCall
+  readonly #clocks: AwaitClocks
+  readonly #onChange: () => void
+  #all: readonly PlainAwait[] = []
+  #working: readonly PlainAwait[] = []
+  /** The time by which the limits are measured. It passes only while something is waited for. */
+  #waitedMs = 0
+  #progress = 0
+  #progressAtMs = 0
+  #graceEndsMs: WeakMap<Branch, number> | undefined
+  #cancelPoll: Cancel | undefined
+
+  constructor(call: AwaitingCall, clocks: AwaitClocks, onChange: () => void) {
+    this.#call = call
+    this.#clocks = { clock: clocks.clock, activityClock: clocks.activityClock }
+    this.#onChange = onChange
+  }
+
+  get isWorking(): boolean {
+    return this.#working.length > 0
+  }
+
+  /** Whether all code that seems to be working may in fact be waiting for a step, and will not show that soon. */
+  get isOnlyGuessed(): boolean {
+    const quietMs = this.#waitedMs - this.#progressAtMs
+    return this.#working.every((each) => !this.#isCertain(each) && Math.max(quietMs, each.durationMs ?? 0) > briefMs)
+  }
+
+  /** A branch without a step may await one from outside of it, so it also needs an activity. */
+  #isCertain({ branch, label }: PlainAwait): boolean {
+    if (branch === undefined) return label === undefined
+    return branch.cancellation !== undefined || (label !== undefined && branch.steps.size === 0)
+  }
+
+  get isOverdue(): boolean {
+    return this.#waitedMs - this.#progressAtMs >= awakeMsMax
+  }
+
+  get hasActivity(): boolean {
+    return this.#all.some(({ label }) => label !== undefined)
+  }
+
+  /** The branches whose own code is working. */
+  get workingBranches(): Branch[] {
+    return this.#working.flatMap(({ branch }) => branch ?? [])
+  }
+
+  /** What the run has to report if it stands still now. */
+  get problem(): string | undefined {
+    if (this.#all.length === 0) return undefined
+    const facts = this.#all.map(({ branch, label }) => {
+      const fact = label === undefined ? 'awaits something that is not its step' : `has ${label} open outside of a step`
+      return `${subjectOf(branch)} ${fact}.`
+    })
+    const waits = listOf(Array.from(this.#call.pending.values(), ({ identity }) => labelOf(identity)))
+    return `${listOf([...new Set(facts)], ' ')} Meanwhile the run waits for ${waits}: move that work into a step, or use step.sleep.`
+  }
+
+  /** Call this at the start of a turn, when the function's promises have settled. */
+  look(): void {
+    const { progress, isLeft, mayHaveLateSteps } = this.#call
+    if (progress !== this.#progress) this.#progressAtMs = this.#waitedMs
+    this.#progress = progress
+    // A function without steps does all its work in plain awaits.
+    this.#all = (progress === 0 && !mayHaveLateSteps) || isLeft ? [] : this.#find()
+    this.#working = this.#all.filter(({ branch, isLasting }) => !isLasting && this.#hasTime(branch))
+    this.hasSeenAny ||= this.#all.length > 0
+    this.close()
+    if (this.isWorking) this.watch()
+  }
+
+  /** Causes a turn when code has stopped working, or its time is up. */
+  watch(): void {
+    const { clock, activityClock = clock } = this.#clocks
+    const isActive = this.#working.some(({ label }) => label !== undefined)
+    const delayMs = isActive ? pollMs : limitCheckMs
+    const countBefore = this.#working.length
+    const wasGuessed = this.isOnlyGuessed
+    this.#cancelPoll ??= (isActive ? activityClock : clock).after(delayMs, () => {
+      this.#waitedMs += delayMs
+      this.look()
+      if (!this.isWorking || this.#working.length < countBefore || this.isOnlyGuessed !== wasGuessed) this.#onChange()
+    })
+  }
+
+  close(): void {
+    this.#cancelPoll?.()
+    this.#cancelPoll = undefined
+  }
+
+  #find(): PlainAwait[] {
+    const { pending, scopes, returned, mayHaveLateSteps } = this.#call
+    const found: PlainAwait[] = []
+    for (const { activity, owner: branch, mayBeRaced } of this.activities.open()) {
+      // The losers of races end with the run.
+      const mayGoOn = returned === undefined || (mayHaveLateSteps && mayBeRaced !== true)
+      const isLive = branch === undefined ? mayGoOn : branch.state === 'running' && !branch.hasEnded
+      if (isLive)
+        found.push({ branch, label: activity.label, isLasting: activity.isLasting, durationMs: activity.durationMs })
+    }
+    // The branches of a `step.all` may wait for each other, as under a limit of concurrency.
+    if (scopes !== undefined)
+      for (const [branch, kind] of scopes.stepless(pending.size)) found.push({ branch, isLasting: kind === 'all' })
+    if (returned === undefined && pending.size > 0 && !isAnyUsed(pending.values()))
+      found.push({ branch: undefined, isLasting: false })
+    return found
+  }
+
+  /** A cancelled branch has the grace of an aborted body. */
+  #hasTime(branch: Branch | undefined): boolean {
+    if (branch?.cancellation === undefined) return !this.isOverdue
+    this.#graceEndsMs ??= new WeakMap()
+    const endMs = this.#graceEndsMs.get(branch)
+    if (endMs === undefined || branch.steps.size > 0) this.#graceEndsMs.set(branch, this.#waitedMs + graceMs)
+    return !this.isOverdue && this.#waitedMs < (endMs ?? Infinity)
+  }
+}
+
+function isAnyUsed(steps: Iterable<PendingStep>): boolean {
+  for (const { tracked } of steps) if (tracked.input.isUsed === true) return true
+  return false
+}
+
+/** Begins a sentence about the code of a run. */
+export function subjectOf(branch: Branch | undefined): string {
+  return branch === undefined ? 'Its function' : `The branch "${branch.prefix.slice(0, -1)}"`
+}

@@ -1,0 +1,82 @@
+/** The code with which this member executes a run, and how it relates to the code that has executed the run so far. */
+import type { CardumenError } from '../../../base/cardumen-error.ts'
+import type { Execute, RunHistory } from '../../model/journal.ts'
+import type { RunDeclaration } from '../../model/run-defaults.ts'
+import type { ExpectedVersion } from '../../model/expected-version.ts'
+import type { FailedRun, WorkRun } from '../../replay/step.ts'
+import type { OwedUndo } from '../../run-types.ts'
+import type { Reserve } from './held-job-reserve.ts'
+import type { Slots } from './work-slots.ts'
+import { hasRecords, isUntouched, journalEndOf, type Pin, type RunRow } from '../state/rows.ts'
+import type { Declaration, LimitsReview, Reviewer } from './declarations.ts'
+
+interface Executable extends Pin {
+  readonly url: string
+  readonly execute: Execute
+}
+
+export interface LocalWork extends Executable {
+  readonly kind: 'work'
+  /** Tells one call of `serve` from all others in the system. */
+  readonly serving: string
+  /** The ids of the queues whose jobs it takes. Undefined for all. */
+  readonly queues: readonly string[] | undefined
+  readonly slots: Slots
+  /** The names of the functions with `declaresSteps`. */
+  readonly withSteps: readonly string[]
+  /** Set with `claimAhead`. */
+  readonly reserve?: Reserve | undefined
+  readonly declaration: Declaration
+  /** Resolves to whether the limits of the queue have changed. */
+  reviewLimits(path: string, review: LimitsReview): Promise<boolean>
+  /** Whether the queue may still have the limits of a withdrawn release. @param among - other ids get false. */
+  awaitsReview(path: string, reviewer: Reviewer, among: readonly string[] | undefined): Promise<boolean>
+  /** Undefined if the work has no such function. */
+  defaultsOf(functionName: string): RunDeclaration | undefined
+  /** @throws CardumenError `input-refused` if the function's schemas refuse the encoded arguments. */
+  checkInput(functionName: string, input: Uint8Array): Promise<void>
+  /** Returns a copy whose hooks run in the context of its execution. Unset if no wrapper gives one. */
+  readonly forOneExecution?: (() => LocalWork) | undefined
+  /** These hooks never throw. */
+  readonly onFailed?: ((error: CardumenError, run: FailedRun) => Promise<void>) | undefined
+  readonly onUndoOwed?: ((undos: readonly OwedUndo[], run: WorkRun) => Promise<void>) | undefined
+}
+
+export type Code =
+  | LocalWork
+  | (Executable & { readonly kind: 'module'; readonly terms: string; readonly expected: ExpectedVersion })
+  | (Executable & { readonly kind: 'bundle'; readonly terms: '' })
+
+/** `absent`: this member has only bundles of the module, and nothing for a run without a pin. */
+export type OfferedCode = Code | { readonly kind: 'absent'; readonly version: '' }
+
+/** A claim knows only the function with which a run was started, so a continuation is never declared. */
+export function isDeclaredWithSteps({ functionName, continuation }: RunRow, code: OfferedCode): boolean {
+  return code.kind === 'work' && continuation === undefined && code.withSteps.includes(functionName)
+}
+
+/** @param isOlder - the code comes before the run's latest version in the order of releases. */
+export function compareCode(row: RunRow, code: Code, isOlder: boolean): Pick<RunHistory, 'code' | 'wasCutOff'> {
+  // An older row counts a loss, but has no `cutOffAt`.
+  const wasCutOff = !isUntouched(row) && (row.losses > 0 || row.cutOffAt === journalEndOf(row))
+  if (!hasRecords(row)) return { code: wasCutOff ? 'unknown' : 'same', wasCutOff }
+  if (row.versions.some((version) => version !== code.version))
+    return { code: isOlder ? 'older' : 'changed', wasCutOff }
+  return { code: !needsServing(code) || row.recordedBy === markOf(row, code) ? 'same' : 'unknown', wasCutOff }
+}
+
+/** The field `recordedBy` after `code` has added records: a mark, if it has written all of them. */
+export function recorderOf(before: RunRow, after: RunRow, code: Code): RunRow['recordedBy'] {
+  if (!needsServing(code)) return before.recordedBy
+  const hasWrittenAll = !hasRecords(before) || before.recordedBy === markOf(before, code)
+  return hasWrittenAll ? markOf(after, code) : undefined
+}
+
+/** A work's digest omits its helpers. They are known to be the same only within one release or one serving. */
+function needsServing(code: Code): code is LocalWork {
+  return code.kind === 'work' && code.release === undefined
+}
+
+function markOf(row: RunRow, { serving }: LocalWork): string {
+  return `${serving} ${journalEndOf(row)}`
+}

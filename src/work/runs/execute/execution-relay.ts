@@ -1,0 +1,249 @@
+/**
+ * Relays between one execution and the rows of its run: commits what the thread reports, and passes on what arrives in the
+ * inbox. Events only note what has happened, and one loop acts on them, so no two writes of a run overlap.
+ */
+import type { Wakeup } from '../../../base/wakeup.ts'
+import type { Arrival, Entry, Execution, ExecutionEnd, ExecutionEvents, Suspension } from '../../model/journal.ts'
+import type { OutputItem } from '../../../platform/run-output.ts'
+import { idOf, isNote } from '../../journal/entries.ts'
+import { awaitsAny } from '../decide/owner-decisions.ts'
+import { noteReceiptDatabase } from '../state/receipt-databases.ts'
+import { isUntouched } from '../state/rows.ts'
+import type { RunRecord } from './run-record.ts'
+import type { Trial } from './trial.ts'
+import { type JobFailure } from '../../../platform/workers.ts'
+import { passShared } from './undo-record.ts'
+
+/** A parked execution keeps this many lines for its next owner. */
+const heldOutputMax = 256
+
+interface Annotation {
+  readonly trouble: string | undefined
+}
+
+export class Relay implements ExecutionEvents {
+  /** The parked execution needs an owner again. */
+  hasGoneOn = false
+  #record: RunRecord
+  /** What a parked execution waits for, until that is stored. */
+  #wait: Suspension | undefined
+  /** Set while the execution is parked. */
+  #heldOutput: OutputItem[] | undefined
+  #entries: readonly Entry[] | undefined
+  #end: ExecutionEnd | undefined
+  #needsClaim = false
+  #shieldsCalls = false
+  #annotation: Annotation | undefined
+  /** The databases with receipts that have yet to be noted. */
+  #databases: Set<string> | undefined
+
+  constructor(record: RunRecord) {
+    this.#record = record
+  }
+
+  get end(): ExecutionEnd | undefined {
+    return this.#end
+  }
+
+  /** Wakes at every event. */
+  get wakeup(): Wakeup {
+    return this.#record.wakeup
+  }
+
+  onParked(wait: Suspension): void {
+    this.#wait = wait
+    this.hasGoneOn = false
+    this.#record.wakeup.wake()
+  }
+
+  onGoneOn(): void {
+    this.hasGoneOn = true
+    this.#record.wakeup.wake()
+  }
+
+  /** Continues a parked execution under this ownership of its run. */
+  unpark(record: RunRecord, execution: Execution): void {
+    this.#record = record
+    for (const item of this.#heldOutput ?? []) record.addOutput(item)
+    this.#heldOutput = undefined
+    this.#passOn([...record.inbox.values()], execution)
+    execution.unpark(record.origin)
+  }
+
+  /** Gives the run up and returns true, unless it has something to do already. */
+  async #park(wait: Suspension, execution: Execution): Promise<boolean> {
+    const record = this.#record
+    this.#wait = undefined
+    this.#heldOutput = []
+    await record.output?.flush()
+    while (!this.hasGoneOn && !record.isCancelAsked && !awaitsAny(wait, record.inbox.values())) {
+      if (await record.settle(wait)) return true
+      await record.refreshInbox()
+    }
+    this.unpark(record, execution)
+    return false
+  }
+
+  onAccepted(input: Uint8Array): void {
+    this.#record.acceptedInput = input
+  }
+
+  onClaimNeeded(): void {
+    this.#needsClaim = true
+    this.#record.wakeup.wake()
+  }
+
+  onCallsShielded(): void {
+    this.#shieldsCalls = true
+    this.#record.wakeup.wake()
+  }
+
+  onReceiptIn(database: string): void {
+    this.#databases = (this.#databases ?? new Set<string>()).add(database)
+    this.#record.wakeup.wake()
+  }
+
+  onProblem(problem: string | undefined): void {
+    this.#annotation = { trouble: problem }
+    this.#record.wakeup.wake()
+  }
+
+  onOutput(item: OutputItem): void {
+    if (this.#heldOutput === undefined) return this.#record.addOutput(item)
+    if (this.#heldOutput.length < heldOutputMax) this.#heldOutput.push(item)
+  }
+
+  onEntries(entries: readonly Entry[]): void {
+    this.#entries = entries
+    this.#record.wakeup.wake()
+  }
+
+  onEnd(end: ExecutionEnd): void {
+    this.#end = end
+    this.#record.wakeup.wake()
+  }
+
+  async #endTrial(trial: Trial): Promise<void> {
+    await this.#record.annotate({ isOnTrial: undefined })
+    trial.end()
+  }
+
+  async #claimSteps(execution: Execution): Promise<void> {
+    const record = this.#record
+    const { member, closed } = record.context
+    this.#needsClaim = false
+    if (isUntouched(record.row)) await record.storeHasSteps()
+    await member.ownership.whenHeld(closed)
+    execution.claimed(record.origin)
+  }
+
+  async #noteDatabases(names: ReadonlySet<string>): Promise<void> {
+    const { engine, retry } = this.#record.context
+    this.#databases = undefined
+    for (const name of names) await retry(() => noteReceiptDatabase(engine, name))
+  }
+
+  #annotate(annotation: Annotation): Promise<void> {
+    this.#annotation = undefined
+    return this.#record.annotate(annotation)
+  }
+
+  /**
+   * A caller that cancels or pauses takes the deletion of the notification as a promise that nothing more begins. So
+   * the function's thread hears of a cancellation before the deletion, and a job that has not begun also hears of a pause.
+   */
+  async #refreshInbox(execution: Execution): Promise<void> {
+    const record = this.#record
+    if (!execution.hasBegun) await this.#checkBeforeBeginning(execution)
+    if (!record.isCancelAsked) {
+      const isDeleted = await record.deleteNotification({ hasBegun: execution.hasBegun, unlessCancelled: true })
+      this.#passOn(await record.readInbox(), execution)
+      if (isDeleted) return
+    }
+    await execution.catchUp()
+    await record.deleteNotification({ hasBegun: execution.hasBegun })
+    this.#passOn(await record.readInbox(), execution)
+  }
+
+  async #heedDeadlinesAbove(execution: Execution): Promise<void> {
+    await this.#record.enforceDeadlinesAbove()
+    await this.#refreshInbox(execution)
+  }
+
+  async #checkBeforeBeginning(execution: Execution): Promise<void> {
+    const [arrivals, mayBegin] = await Promise.all([this.#record.readInbox(), this.#record.mayLeaveQueue()])
+    this.#passOn(arrivals, execution)
+    if (!mayBegin && execution.withdraw())
+      this.onEnd({ kind: 'lost', failure: { code: 'closed', executed: 'no', message: 'The queue was paused.' } })
+  }
+
+  /** A cancellation goes first, since the outcome of a child may follow from it (`../control/awaited-children.ts`). */
+  #passOn(arrivals: readonly Arrival[], execution: Execution): void {
+    if (this.#record.isCancelAsked) execution.cancel('cancelled')
+    else if (this.#record.cancelReason === 'timed-out') execution.cancel('timed-out')
+    for (const arrival of arrivals) execution.deliver(arrival)
+  }
+
+  /**
+   * Resolves to the end of the execution, or to undefined if ownership is lost. Running steps continue while ownership
+   * is in doubt.
+   */
+  async run(execution: Execution, trial: Trial | undefined): Promise<ExecutionEnd | 'parked' | undefined> {
+    const record = this.#record
+    const { member, closed, meter } = record.context
+    let isLost = false
+    let isParked = false
+    const stopListening = record.owned.whenLost(() => {
+      isLost = true
+      execution.abandon()
+      record.wakeup.wake()
+    })
+    const stopMetering = meter.executions.add({ execution, run: record, beganMs: member.clock.now() })
+    try {
+      while (!isParked) {
+        const entries = this.#entries
+        if (this.#shieldsCalls && record.row.shieldsCalls !== true) await record.update({ shieldsCalls: true })
+        else if (this.#databases !== undefined) await this.#noteDatabases(this.#databases)
+        else if (entries !== undefined) {
+          this.#entries = undefined
+          await record.write(entries)
+          // The body of a passed undo must not begin. The next execution finds the note.
+          if (record.row.hasUndos === true && (await passShared(record, begunUndosOf(entries))))
+            return { kind: 'again', entries: [] }
+          if (record.mayBeOverdueAbove) await this.#heedDeadlinesAbove(execution)
+          // The message that takes the place of a refused one must arrive before the function goes on.
+          if (record.isInboxStale && entries.some((entry) => 'refuses' in entry)) await this.#refreshInbox(execution)
+          // The process may have been paused since the commit, and a former owner must not begin the next step.
+          if (!member.ownership.mayAct()) await member.ownership.whenHeld(closed)
+          execution.recorded()
+        } else if (this.#end !== undefined || isLost) return this.#end
+        else if (record.isInboxStale) await this.#refreshInbox(execution)
+        else if (trial?.isOver === true) await this.#endTrial(trial)
+        else if (this.#needsClaim) await this.#claimSteps(execution)
+        else if (this.#annotation !== undefined) await this.#annotate(this.#annotation)
+        else if (record.output?.isDue === true) await record.output.flush()
+        else if (this.#wait !== undefined) isParked = await this.#park(this.#wait, execution)
+        else await record.wakeup.next()
+      }
+      return 'parked'
+    } finally {
+      stopMetering()
+      stopListening()
+      if (!isParked) this.#close(execution)
+    }
+  }
+
+  #close(execution: Execution): void {
+    execution.abandon()
+    const end = this.#end
+    if (end === undefined || (end.kind === 'lost' && mayHaveBegunBody(end.failure))) this.#record.onCutOff()
+  }
+}
+
+function mayHaveBegunBody({ code, executed }: JobFailure): boolean {
+  return executed !== 'no' && code !== 'module-failed'
+}
+
+function begunUndosOf(entries: readonly Entry[]): string[] {
+  return entries.flatMap((entry) => (isNote(entry, 'undoing') ? idOf(entry) : []))
+}

@@ -1,0 +1,103 @@
+/**
+ * A start that brings a message: one transaction stores it for the run that has the key, or creates the run with it.
+ *
+ * The function of that run may be just about to return. So its owner ends it only while it has no notification, and lets it
+ * begin again if such a message is unread. `unreadStarts` in the row keeps that from repeating without end.
+ *
+ * Without `replace`, the sender has not asked to discard anything. So an ended run whose messages may not have had their
+ * effect moves aside for the rest of its retention.
+ */
+import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
+import { isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
+import type { Engine } from '../../../platform/engine.ts'
+import type { Arrival, Entry } from '../../model/journal.ts'
+import { rowNameOf } from '../../../platform/run-store.ts'
+import type { WriteGuard } from '../../../core/store/engine-request.ts'
+import { underNameOf } from '../code/module-moves.ts'
+import { firstRow, noChange, type RunChange, startOf, together } from '../state/run-transactions.ts'
+import { arrivalOf } from '../decide/owner-decisions.ts'
+import { type Claim, isFree, isOver, vacate, withInstance } from '../create/key-reuse.ts'
+import {
+  deliveryOfMessages,
+  hasUnreadMessage,
+  messageIdOf,
+  type MessageParts,
+  storeMessage,
+} from '../wait/inbox-messages.ts'
+import { joinEarlierMessage, type Message } from '../wait/spare-messages.ts'
+import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
+import { carriesOtherValue, type RunTemplate, type Started, type Starts } from '../create/run-creation.ts'
+
+/** @throws CardumenError `run-exists` for a run of another function, or with another carried value; `run-ended` for one that is not to be replaced; `run-cancelling`. */
+export async function startWithMessage(
+  parts: MessageParts & { readonly starts: Starts },
+  claim: Claim,
+  template: RunTemplate,
+  given: Message,
+  guard: WriteGuard,
+): Promise<Started> {
+  const { member, contents, starts } = parts
+  const { engine, clock } = member
+  const { key, startId, startedAtMs, replace = ['ended'] } = claim
+  const message = { ...given, startsRun: replace.includes('ended') }
+  for (;;) {
+    const run = await readRun(engine, key)
+    if (run === undefined) {
+      // A start that brings its own time was staged, and its caller has gone.
+      const declared = await starts.declared(template, startedAtMs === undefined)
+      const input = await contents.store(template.input, rowNameOf(key), undefined, declared.template.tags)
+      const spec = starts.specOf(declared.template, input, startedAtMs, startId, claim.order)
+      const unreadStarts = fingerprintOf([messageIdOf(0)])
+      const row = { ...firstRow(withInstance(spec, { ...claim, replace })), unreadStarts }
+      const delivery = await deliveryOfMessages(parts, { key, row, version: 0 }, [message], 0)
+      if ((await guard.transact(together(declared.check, startOf(key, row), delivery))).succeeded)
+        return { isNew: true, runId: startId }
+      starts.declarations.distrust(declared.check.conditions)
+      continue
+    }
+    const found = { isNew: run.row.startId === startId, runId: runIdOf(run.row) }
+    if (await joinEarlierMessage(parts, run, message, guard)) return found
+    if (isFree(run, clock.wallMs(), replace)) {
+      const isDiscarded = claim.replace !== undefined || isOver(run.row, clock.wallMs())
+      const keepsMessages = !isDiscarded && (await hasOpenMessages(engine, run))
+      await vacate({ engine, contents }, run, claim, clock.wallMs(), { keepsMessages })
+      continue
+    }
+    const admit = async ({ row }: StoredRun): Promise<RunChange | Error> => {
+      if (runIdOf(row) !== found.runId) return new CardumenError('run-unknown', 'The run was replaced.')
+      const { module, functionName } = await underNameOf(engine, row, template)
+      if (row.module === module && row.functionName === functionName) {
+        const mayShare =
+          isSameCarriedValue(row.carried, template.carried) || (await starts.usesExisting(template, claim))
+        return mayShare ? noChange : carriesOtherValue(key)
+      }
+      const text = `The key ${JSON.stringify(key)} belongs to a run of ${row.functionName} in ${row.module}.`
+      return new CardumenError('run-exists', text)
+    }
+    try {
+      await storeMessage(parts, key, message, guard, { heldUntilMs: Infinity, admit })
+      return found
+    } catch (error) {
+      const hasJustEnded = isCardumenError(error, 'run-ended') && !hasEnded(run.row.state)
+      if (!hasJustEnded && !isCardumenError(error, 'run-unknown')) throw error
+    }
+  }
+}
+
+/** A failed run may have dealt with none of those that it has read. A cancellation gives all of them up. */
+async function hasOpenMessages(engine: Engine, { key, row: { state } }: StoredRun): Promise<boolean> {
+  return state.kind === 'failed' || (state.kind === 'done' && (await hasUnreadMessage(engine, key)))
+}
+
+/** Identifies the messages of starts that stay unread after these entries. Undefined if there are none. */
+export function unreadStartsOf(inbox: ReadonlyMap<string, Arrival>, entries: readonly Entry[]): string | undefined {
+  if (inbox.size === 0) return undefined
+  const consumed = new Set(entries.map(arrivalOf))
+  const unread = [...inbox.values()].filter((item) => 'startsRun' in item && !consumed.has(item.id))
+  return unread.length === 0 ? undefined : fingerprintOf(unread.map(({ id }) => id))
+}
+
+/** The fingerprint changes when a message is taken or added, since a later one has a later id. */
+function fingerprintOf(ids: readonly string[]): string {
+  return `${ids.length} ${ids.at(-1)}`
+}

@@ -1,0 +1,96 @@
+/**
+ * Counts the crashes of members against a run, and tells whether it is a suspect. An orderly close is not a crash. It has
+ * a count of its own, which stops a run only if it does not fit into the calls of `workOff`.
+ */
+import { detachedWork } from '../../../platform/processes.ts'
+import { workModuleOf } from '../../../platform/work-modules.ts'
+import { hasEnded, isUntouched, journalEndOf, type RunRow } from './rows.ts'
+
+export const crashesDefault = 5
+
+/** A run goes on trial (`../execute/trial.ts`) when it has at most this many crashes left. */
+export const trialsBeforeStop = 3
+
+/** A run has a problem once so many closes in a row have cut it off. */
+const cutOffsReported = 3
+/** A run stops once so many calls of `workOff` in a row have cut it off, unless it may survive more crashes. */
+const cutOffsByCallsMax = 3
+
+/** The number of member crashes that count against the run. */
+export function crashesOf(row: RunRow): number {
+  return Math.min(row.losses, memberLossesOf(row))
+}
+
+/** Returns at least 1: an older row may be over the limit already. */
+export function crashesLeftOf(row: RunRow): number {
+  return Math.max(1, (row.crashes ?? crashesDefault) - crashesOf(row))
+}
+
+export function isSuspect(row: RunRow): boolean {
+  return crashesOf(row) > 0 && crashesLeftOf(row) <= trialsBeforeStop
+}
+
+/**
+ * Whether the run may begin without a write after a claim ahead. No one can tell afterwards whether it has begun, so a
+ * crash then does not count. That is allowed once, and only for a run that could survive a counted crash.
+ */
+export function mayBeginUnrecorded(row: RunRow): boolean {
+  return row.wasSpared !== true && row.losses === 0 && crashesLeftOf(row) > 1
+}
+
+export function memberLossesOf({ losses, memberLosses = 0 }: RunRow): number {
+  return losses === 0 ? 0 : memberLosses
+}
+
+/** Counts a close that has cut an execution off. A detached program is meant to outlive any number of daemons. */
+export function afterCutOff(row: RunRow, closed: 'member' | 'work' | 'call'): Pick<RunRow, 'cutOffs'> {
+  if (row.module === workModuleOf(detachedWork)) return {}
+  const { count = 0, byMembers = 0, byCalls = 0 } = cutOffsOf(row) ?? {}
+  return {
+    cutOffs: {
+      count: count + 1,
+      byMembers: byMembers + Number(closed !== 'work'),
+      byCalls: byCalls + Number(closed === 'call'),
+      at: progressOf(row),
+    },
+  }
+}
+
+/** The count for a row whose journal has grown without any progress. */
+export function keptCutOffs(before: RunRow, after: RunRow): RunRow['cutOffs'] {
+  const cutOffs = cutOffsOf(before)
+  return cutOffs && { ...cutOffs, at: progressOf(after) }
+}
+
+export function isOutOfCalls(row: RunRow): boolean {
+  return (cutOffsOf(row)?.byCalls ?? 0) >= Math.max(cutOffsByCallsMax, row.crashes ?? 0)
+}
+
+export function mustEndUnfit(row: RunRow): boolean {
+  return cutOffsOf(row)?.isFinal === true
+}
+
+export function unfitTextOf(row: RunRow): string {
+  const work = isUntouched(row) ? 'job' : 'step'
+  return `The run was cut off by ${row.cutOffs?.byCalls} calls of workOff in a row, and its ${work} did not fit even into a whole call. Split the ${work}, give workOff a longer "forMs", or start a permanent worker. Then retry the run.`
+}
+
+/** Whether its members have closed as often as they may crash. A job that resumes from its own checkpoints raises `crashes`. */
+export function isCutOffTooOften(row: RunRow): boolean {
+  return (cutOffsOf(row)?.byMembers ?? 0) >= Math.max(crashesDefault, row.crashes ?? 0)
+}
+
+export function cutOffProblemOf(row: RunRow): string | undefined {
+  const count = hasEnded(row.state) ? 0 : (cutOffsOf(row)?.count ?? 0)
+  if (count < cutOffsReported) return undefined
+  return `The run was cut off ${count} times in a row, because its worker closed before a step had finished. It begins that step again each time: split the step, or give "close" a longer "timeoutMs", or "workOff" a longer "forMs".`
+}
+
+function cutOffsOf(row: RunRow): RunRow['cutOffs'] {
+  return row.cutOffs !== undefined && row.cutOffs.at === progressOf(row) ? row.cutOffs : undefined
+}
+
+/** Changes whenever a step or an attempt has ended. */
+function progressOf(row: RunRow): string {
+  return `${journalEndOf(row)} ${row.failures?.count ?? 0} ${row.failures?.postponedUntilMs ?? 0}`
+}

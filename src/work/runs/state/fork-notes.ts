@@ -1,0 +1,58 @@
+/**
+ * Lets a deletion and a bulk retry find the forks of a run without reading all runs.
+ *
+ *     sent/fork:START    the key of a fork, and the id of the run that was forked
+ *     sent/fork:         an empty note that the start of every fork writes, so that a commit can require that none has started
+ *
+ * The notes are parts of the run that was forked. A note is only a
+ * hint: its fork may be gone. It is written before anything is copied. The commit that starts the fork adds the id.
+ */
+import { attempt } from '../../../base/thrown.ts'
+import type { Engine } from '../../../platform/engine.ts'
+import type { RunPart } from '../../../platform/run-store.ts'
+import { decodeRow, encodeRow } from '../../../core/store/row-formats.ts'
+import { changeOfRun, partUnchanged, type RunChange } from './run-transactions.ts'
+import { partsBelow, rowOfPart, sentPrefix } from './run-parts.ts'
+import { runIdOf, type StoredRun } from './rows.ts'
+
+interface Note {
+  readonly fork?: string
+  readonly sourceId?: string
+}
+
+const notePrefix = `${sentPrefix}fork:`
+
+/** Fails if the source is gone. */
+export function noteOfFork(source: string, startId: string, note: Note): RunChange {
+  const parts = [{ name: notePrefix + startId, value: encodeRow(note) }]
+  if (note.sourceId !== undefined) parts.push({ name: notePrefix, value: encodeRow({}) })
+  return changeOfRun({ key: source, parts })
+}
+
+export async function notedForks(engine: Engine, source: string): Promise<string[]> {
+  return notesIn(source, await partsBelow(engine, source, notePrefix)).flatMap(({ fork }) => fork ?? [])
+}
+
+export interface StartedForks {
+  readonly keys: readonly string[]
+  /** Fails once another fork has started. */
+  readonly unchanged: RunChange
+}
+
+/** An expired fork still counts, since its effects remain. A fork of an earlier run with this key does not count. */
+export async function startedForksOf(engine: Engine, { key, row }: StoredRun): Promise<StartedForks> {
+  const parts = await partsBelow(engine, key, notePrefix)
+  const mark = parts.find(({ name }) => name === notePrefix)
+  const notes = notesIn(
+    key,
+    parts.toSorted((left, right) => left.version - right.version),
+  )
+  return {
+    keys: notes.flatMap(({ fork = '', sourceId }) => (sourceId === runIdOf(row) ? fork : [])),
+    unchanged: partUnchanged(key, notePrefix, mark),
+  }
+}
+
+function notesIn(source: string, parts: readonly RunPart[]): Note[] {
+  return parts.flatMap((part) => attempt(() => decodeRow(rowOfPart(source, part)) as Note) ?? [])
+}

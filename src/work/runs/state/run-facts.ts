@@ -1,0 +1,208 @@
+/** Turns a run's row into what the run store keeps: the facts by which it chooses and finds the run, and the rest as bytes. */
+import { priorityOf } from '../../model/job-options.ts'
+import type { RunFacts, RunPut } from '../../../platform/run-store.ts'
+import { encodeRow } from '../../../core/store/row-formats.ts'
+import { isSuspect } from './crash-counts.ts'
+import { failureTextOf, shortLine } from './run-failure-text.ts'
+import { isKeptFailure, mayStayForParent } from './kept-failures.ts'
+import { lenderOf } from './lenders.ts'
+import {
+  hasEnded,
+  isFinished,
+  isUntouched,
+  type PackedDetails,
+  type PackedInput,
+  type PackedState,
+  pinOf,
+  type RunRow,
+  stateCodes,
+  type StoredState,
+} from './rows.ts'
+import { lastTurnRoute, routeOfNeed } from './short-life.ts'
+
+const lastPriority = 255
+
+/** The fields that are stored as facts, as the input, or by position. */
+const unnamedFields: ReadonlySet<string> = new Set<keyof RunRow>([
+  'module',
+  'functionName',
+  'startedAtMs',
+  'job',
+  'formerJob',
+  'keepsSlot',
+  'keepsPlace',
+  'tags',
+  'input',
+  'retentionMs',
+  'state',
+  'versions',
+  'pages',
+  'tail',
+  'received',
+  'losses',
+  'startId',
+  'retries',
+  'hasSteps',
+  'recorded',
+  'recordedBy',
+  'skipsPlainSteps',
+])
+
+/** @param before - the row that is stored now. Its arguments are not written again. */
+export function putOf(row: RunRow, before?: RunRow): RunPut {
+  const { input, continuation } = row
+  const isInputStored = before?.input === input && before.continuation?.input === continuation?.input
+  const inputs: PackedInput = continuation === undefined ? [input] : [input, continuation.input]
+  return { facts: factsOf(row), details: detailsOf(row), input: isInputStored ? undefined : encodeRow(inputs) }
+}
+
+function detailsOf(row: RunRow): Uint8Array {
+  const { retries, recorded } = row
+  return encodeRow([
+    row.retentionMs,
+    packedState(row.state),
+    row.versions,
+    row.pages,
+    row.tail,
+    row.received,
+    row.losses,
+    namedFieldsOf(row),
+    row.startId ?? null,
+    retries ? [retries.attempts, retries.initialMs, retries.factor, retries.maxMs, retries.jitter ?? null] : null,
+    row.hasSteps ?? null,
+    recorded ? [recorded.atMs, recorded.members] : null,
+    row.recordedBy ?? null,
+    row.skipsPlainSteps ?? null,
+  ] satisfies PackedDetails)
+}
+
+function namedFieldsOf(row: RunRow): Partial<RunRow> | null {
+  // A rest pattern would cost as much as the encoding.
+  let named: Record<string, unknown> | null = null
+  for (const field in row) {
+    const value = row[field as keyof RunRow]
+    if (value === undefined || unnamedFields.has(field)) continue
+    // The key of a lender must not outlast its erasure in a shared child. A retry gets lenders again.
+    if (field === 'lenders' && hasEnded(row.state)) continue
+    named ??= {}
+    named[field] = field === 'continuation' ? { ...row.continuation, input: undefined } : value
+  }
+  return named
+}
+
+/** It counts the fields, so that it also keeps those that a later release has added. */
+function packedState(state: StoredState): PackedState {
+  const count = Object.keys(state).length
+  if (state.kind === 'ready' && count === 2) return [stateCodes.ready, state.sinceMs]
+  if (state.kind === 'done' && count === 3) return [stateCodes.done, state.atMs, state.value]
+  if (state.kind === 'running' && count === (state.sinceMs === undefined ? 2 : 3))
+    return [stateCodes.running, state.sinceMs ?? null, state.owner]
+  return state
+}
+
+function factsOf(row: RunRow): RunFacts {
+  const { state, startedAtMs, failures } = row
+  const job = row.job ?? row.formerJob
+  const ready = state.kind === 'ready' ? state : undefined
+  const flag = flagOf(row)
+  return {
+    state: state.kind === 'ready' && state.isTimed === true ? 'waiting' : state.kind,
+    module: row.module,
+    functionName: row.functionName,
+    route: routeOf(row) || routeByTimeOf(state),
+    queue: job?.queue ?? '',
+    group: job?.group ?? '',
+    priority: ready?.ownPriority === undefined ? ownPriorityOf(row) : lastPriority,
+    order: job?.order ?? 0,
+    startedAtMs,
+    atMs: hasEnded(state) ? state.atMs : startedAtMs,
+    dueMs: dueMsOf(row),
+    owner: state.kind === 'running' ? state.owner : undefined,
+    isInterrupted: row.job !== undefined && hasPlace(row) ? true : undefined,
+    keepsSlot: row.keepsSlot === true && mayKeepSlot(row) ? true : undefined,
+    lender: flag === undefined && !isFinished(state) ? lenderOf(row) : undefined,
+    isExempt: job === row.job ? undefined : true,
+    deadlineMs: unownedDeadlineOf(row),
+    expiresMs: expiresMsOf(row),
+    pin: pinOf(row)?.version,
+    tags: row.tags,
+    flag,
+    attempt: failures === undefined || failures.count === 0 ? undefined : failures.count + 1,
+    failure: failureOf(row),
+  }
+}
+
+/** Empty unless only some workers may have the run. */
+export function routeOf(row: RunRow): string {
+  const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
+  return isSuspect(row) ? suspectRouteOf(route) : route
+}
+
+function routeByTimeOf(state: StoredState): string {
+  if (state.kind !== 'ready') return ''
+  if (state.ownPriority !== undefined) return lastTurnRoute
+  return state.needsMs === undefined ? '' : routeOfNeed(state.needsMs)
+}
+
+export function ownPriorityOf({ job, formerJob }: RunRow): number {
+  return priorityOf((job ?? formerJob)?.priority ?? 0)
+}
+
+function hasPlace({ state, keepsPlace }: RunRow): boolean {
+  if (state.kind === 'ready') return state.isInterrupted === true || keepsPlace === true
+  return state.kind === 'waiting' && keepsPlace === true && Number.isFinite(state.wakeAtMs) && state.isMisfit !== true
+}
+
+/** The earlier children of a moved run name its former key as their lender, so it gives up the slot that they need. */
+function mayKeepSlot({ state, movedFrom }: RunRow): boolean {
+  return state.kind === 'waiting' && movedFrom !== undefined ? state.children === 0 : !isFinished(state)
+}
+
+export function versionRouteOf(version: string): string {
+  return `version ${version}`
+}
+
+/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../execute/trial.ts`). */
+export function suspectRouteOf(route: string): string {
+  return `suspect ${route}`
+}
+
+/**
+ * The deadline, if the run may wait beyond it without an owner (`../end/deadlines.ts`). A run with steps does so only if it is
+ * stopped or queued. Otherwise it is ready, or wakes by its deadline.
+ */
+export function unownedDeadlineOf(row: RunRow): number | undefined {
+  const { deadlineAtMs, state, job } = row
+  if (deadlineAtMs === undefined || state.kind === 'running' || hasEnded(state)) return undefined
+  return state.kind === 'stopped' || job !== undefined || isUntouched(row) ? ifFinite(deadlineAtMs) : undefined
+}
+
+function dueMsOf({ state, startedAtMs }: RunRow): number | undefined {
+  if (state.kind === 'waiting') return ifFinite(state.wakeAtMs)
+  return isFinished(state) ? undefined : (state.sinceMs ?? startedAtMs)
+}
+
+function expiresMsOf(row: RunRow): number | undefined {
+  const { state, owedUndos, retentionMs } = row
+  return hasEnded(state) && owedUndos === undefined && !isKeptFailure(row)
+    ? ifFinite(state.atMs + retentionMs)
+    : undefined
+}
+
+function flagOf(row: RunRow): RunFacts['flag'] {
+  const { state, trigger, owedUndos } = row
+  if ('isMisfit' in state) return 'incompatible'
+  if (owedUndos !== undefined) return 'owing'
+  return (trigger !== undefined && hasEnded(state)) || mayStayForParent(row) ? 'triggered' : undefined
+}
+
+/** The line of the run's latest error. */
+export function failureOf({ state, failures }: RunRow): string | undefined {
+  if (state.kind === 'failed') return failureTextOf(state.value)
+  if (state.kind === 'stopped') return shortLine(state.message)
+  return hasEnded(state) ? undefined : failures?.latest?.at(-1)?.failure
+}
+
+function ifFinite(ms: number | undefined): number | undefined {
+  return Number.isFinite(ms) ? ms : undefined
+}
