@@ -28,7 +28,7 @@ export function boundaryViolations(root: string): readonly string[] {
 
 /** The files that every folder of a kind may have. Their folder says what they are about. */
 const standardParts: readonly RegExp[] = [
-  /^src\/(?:core|coordination|work|files|compute)\/(?!node\/)(?:.+\/)?(?:interface|client|server|inspect|rows)\.ts$/,
+  /^src\/(?:core|coordination|work|files|compute)\/(?!node\/)(?:.+\/)?(?:interface|client|server|inspect|rows|part)\.ts$/,
   /^src\/protocols\/[^/]+\/(?:messages|state|invariants)\.ts$/,
   /^src\/lab\/[^/]+\/(?:subject|problem)\.ts$/,
   // The entry point `cardumen/client`.
@@ -109,12 +109,12 @@ function neighbourComplaint(layer: Layer, path: string, target: string): string 
 }
 
 /** These connect the services of a member, and export them. */
-const connectsServices = /^src\/(?:system\/)?[^/]+$/
+const connectsServices = /^src\/(?:(?:system\/)?[^/]+|\w+\/part\.ts)$/
 /** Any file may import the code that services share, and the files through which a service is used or started. */
 const openFiles: readonly RegExp[] = [
   /^src\/(?:core|core\/members|core\/naming|work|system)\/[^/]+$/,
   /^src\/(?:core\/store|work\/model|work\/journal|work\/replay)\//,
-  /\/(?:interface|client|inspect|programs\/exec|(?:keeper|network|user-processes|functions)\/server)\.ts$/,
+  /\/(?:interface|client|inspect|programs\/exec|(?:compute|keeper|network|user-processes|functions)\/server)\.ts$/,
 ]
 
 /** Only a service knows its keys and rows. */

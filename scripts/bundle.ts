@@ -31,7 +31,7 @@ const starts: readonly Readonly<Record<string, string>>[] = [
     job: 'src/compute/node/jobs/job-worker-main.ts',
     threads: 'src/threads.ts',
   },
-  { durable: 'src/system/wiring.ts', daemon: 'src/cli/daemon.ts', command: 'src/cli/command-line.ts' },
+  { durable: 'src/system/parts.ts', daemon: 'src/cli/daemon.ts', command: 'src/cli/command-line.ts' },
   {
     replay: 'src/work/replay/first-call.ts',
     postgres: 'src/engines/postgres/postgres-engine.ts',

@@ -21,6 +21,8 @@ export type Layer = {
 /**
  * A folder that is not listed counts as part of the one around it. The folders of a product, and of the command line, must be listed.
  *
+ * A product's `part.ts` connects its services, and so has a place of its own above them.
+ *
  * The products come in the order core, coordination, work, files and compute. Their pure folders are below `system`, except
  * for three that are built on the class `System`. Their folders `node/` follow in the same order, above the engines.
  */
@@ -29,13 +31,13 @@ export const folders: readonly string[] = [
   ...inside('core', ['store']),
   ...inside('core/members', ['status', 'waits', 'metrics']),
   ...inside('core/naming', ['directory', 'resources']),
-  'core/contents',
-  ...inside('coordination', ['locks', 'signalling', 'leaders', 'topics', 'groups', 'tuples']),
+  ...['core/contents', 'core/part.ts'],
+  ...inside('coordination', ['locks', 'signalling', 'leaders', 'topics', 'groups', 'tuples', 'part.ts']),
   'work/model',
-  ...inside('work', ['journal', 'replay', 'runs', 'queues', 'schedules', 'objects', 'functions']),
-  ...inside('files', ['storage', 'memory']),
+  ...inside('work', ['journal', 'replay', 'runs', 'queues', 'schedules', 'objects', 'functions', 'part.ts']),
+  ...inside('files', ['storage', 'memory', 'part.ts']),
   ...['compute/network', 'compute/bundles'],
-  ...inside('compute', ['faults', 'keeper', 'user-processes']),
+  ...inside('compute', ['faults', 'keeper', 'user-processes', 'part.ts']),
   ...['system', 'files/mount', 'compute/pool', 'compute/detached'],
   ...['simulator', 'scenarios', 'lab', 'os', 'engines'],
   ...['core', 'work', 'files', 'compute', 'system'].map((product) => `${product}/node`),
@@ -147,7 +149,7 @@ export function layerOf(path: string): Layer | undefined {
 /** The innermost of `folders` that has the file; undefined for the entry points, which are above them all. */
 export function folderOf(path: string): string | undefined {
   return folders
-    .filter((folder) => path.startsWith(`src/${folder}/`))
+    .filter((folder) => `${path}/`.startsWith(`src/${folder}/`))
     .toSorted((left, right) => right.length - left.length)[0]
 }
 

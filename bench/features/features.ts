@@ -128,7 +128,7 @@ async function overHttp(use: Use, call: (url: string) => Promise<unknown>): Prom
 function applied({ system, sql }: Use, statement: string): Promise<number> {
   return timed(async () => {
     await sql(statement)
-    await system.internals.runs.committed.apply({ timeoutMs: Infinity })
+    await system.internals.work.runs.committed.apply({ timeoutMs: Infinity })
   })
 }
 

@@ -192,7 +192,7 @@ async function measureAppends({ effort, progress, diskFolder }: Context): Promis
   const appends = 80
   const megabytes = { '10 MB': 10, '1 GB': 1_000 }
   await using system = await join({ home: joinPath(diskFolder, 'state') })
-  const { counts } = await system.internals.fileStore()
+  const { counts } = await system.internals.files.store()
   const piece = randomBytes(1e6)
   for (const [name, length] of Object.entries(megabytes))
     await system.files.put(

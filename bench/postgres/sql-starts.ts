@@ -44,7 +44,7 @@ export async function measureSqlStarts(context: Context): Promise<SuiteResult> {
   context.progress.say('a bulk')
   await client.query(`${start} from generate_series(1, ${BULK})`)
   const bulkBeganMs = performance.now()
-  await worker.internals.runs.committed.apply({ timeoutMs: Infinity })
+  await worker.internals.work.runs.committed.apply({ timeoutMs: Infinity })
   const bulkMs = performance.now() - bulkBeganMs
 
   // The worker's own commits would compete for the disk, as they do after any kind of start.

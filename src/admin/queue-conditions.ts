@@ -50,7 +50,8 @@ export async function withConditions<Row extends Queue>(
 /** One for each queue, in their order. Unless the queues are long, all share their queries. */
 async function conditionsOf(system: System, queues: readonly Queue[]): Promise<QueueCondition[]> {
   if (queues.length === 0) return []
-  const { member, runs } = system.internals
+  const { member } = system.internals
+  const { runs } = system.internals.work
   const { engine } = member
   const [open, ended, declared, isAnyOnDemand] = await Promise.all([
     engine.runs.count({ states: unfinished }, ['queue', 'module'], sampledRunsMax),

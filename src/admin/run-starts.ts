@@ -43,7 +43,7 @@ export async function declaredFunctions({ internals }: System, work: string): Pr
 /** @throws CardumenError `name-unknown`, and what a start throws. */
 export async function startRun(system: System, call: Call, options: StartOptions): Promise<StartedRun> {
   const { work, functionName, args } = call
-  const { runs } = system.internals
+  const { runs } = system.internals.work
   checkText('The name of the function', functionName, nameCharactersMax)
   const module = (await startableModules(system)).find((each) => each === work || workNameOf(each) === work)
   if (module !== undefined) {
@@ -62,7 +62,8 @@ export async function startRun(system: System, call: Call, options: StartOptions
 
 /** @throws CardumenError `run-unknown`, `input-refused`. */
 export async function argumentsOf({ internals }: System, key: string): Promise<unknown[]> {
-  const { member, contents, runs } = internals
+  const { member, contents } = internals
+  const { runs } = internals.work
   const run = await findRun(member.engine, runs.get(key).key)
   if (run.row.module === programsModule)
     throw new CardumenError('input-refused', 'This run is a detached program: start it with "cardumen exec --detach".')
@@ -87,7 +88,7 @@ export async function startAgain(
 ): Promise<StartedRun | RefusedFork> {
   const stored = await argumentsOf(system, key)
   const args = edited === undefined ? stored : editedArguments(stored, edited)
-  return await system.internals.runs.startAgain(key, args, { key: newKey, once })
+  return await system.internals.work.runs.startAgain(key, args, { key: newKey, once })
 }
 
 /** For the command line. @throws CardumenError `run-exists`. */

@@ -26,7 +26,7 @@ interface TextFolder {
 
 export function systemFiles(system: System): Readonly<Record<string, TextFolder>> {
   const queues = async (): Promise<Map<string, { describe(): Promise<object> }>> =>
-    new Map((await system.internals.queues.byPath()).map(([path, queue]) => [path.slice(1), queue]))
+    new Map((await system.internals.work.queues.byPath()).map(([path, queue]) => [path.slice(1), queue]))
   return {
     hosts: folderOf(
       async () => system.members().map(({ host }) => host),

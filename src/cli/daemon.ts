@@ -240,7 +240,7 @@ function offerDetachedOf(system: System, offer: DaemonParts['offer']): void {
 function offerUpkeepOf(system: System): void {
   const warn = (duty: string, error: unknown): void =>
     log(system.name, `the ${duty} of files failed: ${messageOf(error)}`, { level: 'warn' })
-  system.internals.fileStore().then(
+  system.internals.files.store().then(
     (store) => {
       store.onUpkeepFailure = warn
     },

@@ -153,7 +153,7 @@ export function lookupOf(system: System, stored: StoredGrant, callerRights: numb
   return async (options) => {
     const capabilities = await capabilitiesOf(system, stored, options)
     for (const capability of capabilities) {
-      const copies = await system.internals.kept.copiesAt(capability, options)
+      const copies = await system.internals.compute.kept.copiesAt(capability, options)
       if (copies !== undefined) return { forNow: copies.map(narrowed) }
     }
     return capabilities.map(narrowed)

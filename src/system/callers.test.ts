@@ -72,7 +72,12 @@ describe('a caller', () => {
       world.on('m3', async ({ internals }) => (await internals.member.engine.get(samplerKey)) !== undefined)
     await world.on(
       'm1',
-      ({ internals: { member, workers } }) => void sampleWithoutWorkers(member, workers, signalSource().signal),
+      ({
+        internals: {
+          member,
+          work: { workers },
+        },
+      }) => void sampleWithoutWorkers(member, workers, signalSource().signal),
     )
     await world.sleep(1_000)
     assert.ok(await isSampled())

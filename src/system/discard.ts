@@ -39,7 +39,8 @@ export interface DiscardOptions {
 /** @throws CardumenError `state-in-use` unless all work is paused, also if that ends meanwhile; the signal's reason. */
 export async function discardWork(system: System, options: DiscardOptions = {}): Promise<DiscardedWork> {
   const { isDryRun = false, signal, onProgress } = options
-  const { member, schedules, objects } = system.internals
+  const { member } = system.internals
+  const { schedules, objects } = system.internals.work
   const { engine } = member
   const listings = discardedKinds.map((kind) => [kind, { count: 0, examples: [] }])
   const work = Object.fromEntries(listings) as DiscardedWork

@@ -1,7 +1,7 @@
 /**
  * The members that one `System` is, one after another.
  *
- * Every end of a member is final, and its services (`Wiring`) close with it. So a system that has lost its lease joins as
+ * Every end of a member is final, and its services (`Parts`) close with it. So a system that has lost its lease joins as
  * a new member with new services, and no old work can continue under the new lease. Only what the program holds is
  * carried over, in one of three ways:
  *
@@ -24,7 +24,8 @@ import type { Member } from '../kernel/member.ts'
 import { settlesWithin, sleep, timerMsMax } from '../kernel/sleep.ts'
 import { type MemberGate, openGate } from '../core/store/member-gate.ts'
 import { isOfLostLease, RejoinGate } from './rejoin-gate.ts'
-import type { Rejoining, Wiring } from './wiring.ts'
+import type { Parts } from './parts.ts'
+import type { Rejoining } from './system-environment.ts'
 
 const retryDelayMsMin = 50
 const retryDelayMsMax = 2_000
@@ -40,23 +41,23 @@ type Outcome<Value> = { readonly value: Value; readonly wasHeldUp: boolean } | {
 
 export class Memberships {
   /** Fires after a rejoin, once `current` has changed. Listeners get the former member's services. */
-  readonly rejoined: Listeners<Wiring>
+  readonly rejoined: Listeners<Parts>
   /** Resolves when the last member has ended. Unlike `watch`, it does not keep the system from joining again. */
   readonly ended: Promise<Ending>
   readonly gate: MemberGate
   readonly #rejoining: Rejoining | undefined
-  readonly #wire: (member: Member) => Promise<Wiring>
+  readonly #wire: (member: Member) => Promise<Parts>
   readonly #ending = Promise.withResolvers<Ending>()
   /** Aborts once there will be no further member. */
   readonly #last = signalSource()
-  #current: Wiring
+  #current: Parts
   /** Resolves to whether another member has followed the current one. */
   #isFollowed: Promise<boolean>
   #isWatched = false
   #hasLeft = false
 
   /** @param wire - starts the services of a later member. If it fails, it has closed them and the member. */
-  constructor(first: Wiring, rejoining: Rejoining | undefined, wire: (member: Member) => Promise<Wiring>) {
+  constructor(first: Parts, rejoining: Rejoining | undefined, wire: (member: Member) => Promise<Parts>) {
     this.#current = first
     this.#rejoining = rejoining
     this.#wire = wire
@@ -67,7 +68,7 @@ export class Memberships {
     this.#isFollowed = first.member.ended.then((how) => this.#onEnded(how))
   }
 
-  get current(): Wiring {
+  get current(): Parts {
     return this.#current
   }
 
@@ -83,13 +84,13 @@ export class Memberships {
   }
 
   /** Returns a getter that caches the result of `make` per member. `make` runs at once for the current member. */
-  perMember<Made>(make: (wiring: Wiring) => Made): () => Made {
-    let wiring = this.#current
-    let made = make(wiring)
+  perMember<Made>(make: (parts: Parts) => Made): () => Made {
+    let parts = this.#current
+    let made = make(parts)
     return () => {
-      if (wiring !== this.#current) {
+      if (parts !== this.#current) {
         made = make(this.#current)
-        wiring = this.#current
+        parts = this.#current
       }
       return made
     }
@@ -97,7 +98,7 @@ export class Memberships {
 
   /** @param overridesOf - replaces the methods that return further clients, or run a loop. */
   follow<Client extends object>(
-    make: (wiring: Wiring) => Client,
+    make: (parts: Parts) => Client,
     overridesOf?: (current: () => Client) => Partial<Client>,
   ): Client {
     if (!this.mayRejoin) return make(this.#current)
@@ -113,16 +114,16 @@ export class Memberships {
    */
   keep<Server extends Closable>(
     subject: string,
-    start: (wiring: Wiring) => Promise<Server>,
-    again: (wiring: Wiring, former: Server) => Promise<Server | undefined> = start,
+    start: (parts: Parts) => Promise<Server>,
+    again: (parts: Parts, former: Server) => Promise<Server | undefined> = start,
     closeOptionNames: readonly string[] = [],
   ): Promise<Server> {
     return this.gate.call(undefined, () => {
-      const wiring = this.#current
-      wiring.member.reach.beginServing()
-      const starting = start(wiring)
+      const parts = this.#current
+      parts.member.reach.beginServing()
+      const starting = start(parts)
       return this.mayRejoin
-        ? starting.then((first) => this.#kept(subject, wiring, first, again, closeOptionNames))
+        ? starting.then((first) => this.#kept(subject, parts, first, again, closeOptionNames))
         : starting
     })
   }
@@ -131,23 +132,23 @@ export class Memberships {
    * Runs `work`, and repeats it on the next member whenever it fails because the lease was lost. Resolves to undefined
    * if the signal aborts or the system closes between two members.
    */
-  repeat<Result>(signal: Signal | undefined, work: (wiring: Wiring) => Promise<Result>): Promise<Result | undefined> {
-    const wiring = this.#current
-    if (!this.mayRejoin) return work(wiring)
-    return work(wiring).catch(async (error: unknown) =>
-      (await this.#outlasts(wiring, error, signal)) ? await this.repeat(signal, work) : undefined,
+  repeat<Result>(signal: Signal | undefined, work: (parts: Parts) => Promise<Result>): Promise<Result | undefined> {
+    const parts = this.#current
+    if (!this.mayRejoin) return work(parts)
+    return work(parts).catch(async (error: unknown) =>
+      (await this.#outlasts(parts, error, signal)) ? await this.repeat(signal, work) : undefined,
     )
   }
 
   /** Like `repeat`, for a loop over items. Calls `open` at once if possible, so that invalid options throw here. */
   repeatLoop<Item>(
     signal: Signal | undefined,
-    open: (wiring: Wiring) => AsyncGenerator<Item, void>,
+    open: (parts: Parts) => AsyncGenerator<Item, void>,
   ): AsyncGenerator<Item, void> {
-    const wiring = this.#current
-    if (!this.mayRejoin) return open(wiring)
-    const isBetweenMembers = wiring.member.endError === endErrors.expelled && !this.#last.signal.aborted
-    return this.#loop(signal, open, wiring, isBetweenMembers ? undefined : open(wiring))
+    const parts = this.#current
+    if (!this.mayRejoin) return open(parts)
+    const isBetweenMembers = parts.member.endError === endErrors.expelled && !this.#last.signal.aborted
+    return this.#loop(signal, open, parts, isBetweenMembers ? undefined : open(parts))
   }
 
   /** Closes the current member, and gives up joining again. */
@@ -163,53 +164,53 @@ export class Memberships {
 
   async *#loop<Item>(
     signal: Signal | undefined,
-    open: (wiring: Wiring) => AsyncGenerator<Item, void>,
-    first: Wiring,
+    open: (parts: Parts) => AsyncGenerator<Item, void>,
+    first: Parts,
     opened: AsyncGenerator<Item, void> | undefined,
   ): AsyncGenerator<Item, void> {
-    let wiring = first
+    let parts = first
     let items = opened
     for (;;) {
       try {
-        return yield* items ?? open(wiring)
+        return yield* items ?? open(parts)
       } catch (error) {
-        if (!(await this.#outlasts(wiring, error, signal))) return
+        if (!(await this.#outlasts(parts, error, signal))) return
       }
-      wiring = this.#current
+      parts = this.#current
       items = undefined
     }
   }
 
   /**
-   * Waits for the successor of `wiring.member`. Returns false if the signal aborts or the program closes first.
+   * Waits for the successor of `parts.member`. Returns false if the signal aborts or the program closes first.
    * @throws `error` if it has another cause than the lost lease, or if no member follows.
    */
-  async #outlasts(wiring: Wiring, error: unknown, signal: Signal | undefined): Promise<boolean> {
-    const { clock } = wiring.member
-    if (!isOfLostLease(wiring.member, error)) throw error
-    const mayBeFollowed = wiring === this.#current && !this.#last.signal.aborted
+  async #outlasts(parts: Parts, error: unknown, signal: Signal | undefined): Promise<boolean> {
+    const { clock } = parts.member
+    if (!isOfLostLease(parts.member, error)) throw error
+    const mayBeFollowed = parts === this.#current && !this.#last.signal.aborted
     if (mayBeFollowed && !(await settlesWithin(clock, Infinity, this.#isFollowed, signal))) return false
     if (this.#hasLeft) return false
-    if (wiring === this.#current) throw error
+    if (parts === this.#current) throw error
     return true
   }
 
   #kept<Server extends Closable>(
     subject: string,
-    startedOn: Wiring,
+    startedOn: Parts,
     first: Server,
-    again: (wiring: Wiring, former: Server) => Promise<Server | undefined>,
+    again: (parts: Parts, former: Server) => Promise<Server | undefined>,
     closeOptionNames: readonly string[],
   ): Server {
     const closed = signalSource()
     let server = first
     let resuming: Promise<void> | undefined
-    const resume = async (wiring: Wiring, earlier: Promise<void> | undefined): Promise<void> => {
+    const resume = async (parts: Parts, earlier: Promise<void> | undefined): Promise<void> => {
       await earlier
-      const { member } = wiring
+      const { member } = parts
       member.reach.beginServing()
       const isOver = (): boolean => member.isClosing || member.endError !== undefined
-      const start = async (): Promise<Server | undefined> => (isOver() ? server : await again(wiring, server))
+      const start = async (): Promise<Server | undefined> => (isOver() ? server : await again(parts, server))
       const outcome = await this.#insist(`resume ${subject}`, closed.signal, isOver, start)
       if (outcome === undefined || 'error' in outcome) return
       if (outcome.wasHeldUp && !isOver()) this.#rejoining?.tell(`${member.id} has resumed ${subject}.`)
@@ -269,13 +270,13 @@ export class Memberships {
   }
 
   /** Resolves to undefined if the program turns rejoining off or closes the system meanwhile. */
-  async #joinAgain(rejoining: Rejoining, formerClosed: Promise<void>): Promise<Outcome<Wiring> | undefined> {
+  async #joinAgain(rejoining: Rejoining, formerClosed: Promise<void>): Promise<Outcome<Parts> | undefined> {
     const { clock } = this.#current.member
     const { signal } = this.#last
     // The former member's sockets no longer keep the process alive.
     const endKeepAlive = clock.after(timerMsMax, () => undefined)
     await settlesWithin(clock, formerCloseMsMax, formerClosed, signal)
-    const join = async (): Promise<Wiring> => await this.#wire(await rejoining.join(signal))
+    const join = async (): Promise<Parts> => await this.#wire(await rejoining.join(signal))
     const outcome = await this.#insist('join again', signal, isFinal, join)
     endKeepAlive()
     if (!signal.aborted) return outcome

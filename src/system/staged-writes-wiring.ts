@@ -20,7 +20,7 @@ import { keeperOf } from './refused-rows.ts'
 interface Services {
   readonly member: Member
   readonly contents: Contents
-  readonly runs: DurableClient
+  readonly work: { readonly runs: DurableClient }
   readonly directories: DirectoryHost
   staged(): Promise<StagedWrites>
 }
@@ -73,7 +73,8 @@ export async function absorbCarried(services: Services): Promise<void> {
 }
 
 async function partsOf(services: Services, staging: Staging): Promise<AbsorberParts> {
-  const { member, contents, runs, directories } = services
+  const { member, contents, directories } = services
+  const { runs } = services.work
   // The paths of thin clients and of SQL begin at the system's root, whichever root this member was given.
   const root = directories.directory(await directories.root())
   const topics = new Topics(member, new Resources(member, () => root), () => services.staged())

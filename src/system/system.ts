@@ -2,7 +2,7 @@
  * The object that a program gets when it joins a system.
  *
  * It documents the public methods, checks their options and forwards them to the kernel or to the services of
- * `wiring.ts`. It reaches the outside only through the interfaces of `src/platform/`, so programs get the same object
+ * `parts.ts`. It reaches the outside only through the interfaces of `src/platform/`, so programs get the same object
  * on a host and in a simulation. `src/system/node/join.ts` creates it on a host.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
@@ -55,7 +55,8 @@ import type { MemberGate } from '../core/store/member-gate.ts'
 import { gated, methodsOf, withCheckedHolds } from './gated-clients.ts'
 import { Memberships } from './memberships.ts'
 import { mayBeFile } from '../core/naming/file-objects.ts'
-import type { SystemEnvironment, Wiring } from './wiring.ts'
+import type { Parts } from './parts.ts'
+import type { SystemEnvironment } from './system-environment.ts'
 import type { Queue, QueueOptions, Runs } from '../work/run-types.ts'
 import type { DurableModule } from '../compute/jobs/durable-module.ts'
 import { capabilitySet, type CapabilitySet, rootName } from '../core/naming/environment.ts'
@@ -124,6 +125,8 @@ export interface RevokeOptions {
   readonly branch?: Capability | string
 }
 
+type StartEnvironment = SystemEnvironment & { readonly Parts: typeof Parts }
+
 const workOffMsMin = 100
 const workOffMsMax = 86_400_000
 const serveOptionNames = ['name', 'nameRights', 'concurrency', 'mailbox', 'identity', 'objects'] as const
@@ -162,7 +165,7 @@ export class System implements AsyncDisposable {
    */
   readonly environment: CapabilitySet
   readonly #memberships: Memberships
-  readonly #machine: SystemEnvironment
+  readonly #machine: StartEnvironment
   #onStopAsked: (options: CloseOptions) => void = (options) => {
     this.close(options).catch((error: unknown) => this.#warnOfClosing(error))
   }
@@ -182,7 +185,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `cancelled` if `signal` has aborted meanwhile. After any error the member has left the
    * system.
    */
-  static async start(member: Member, environment: SystemEnvironment, signal?: Signal): Promise<System> {
+  static async start(member: Member, environment: StartEnvironment, signal?: Signal): Promise<System> {
     let system: System | undefined
     try {
       const chosen = (await environment.chooseCapabilities?.(member)) ?? environment.capabilities
@@ -191,8 +194,8 @@ export class System implements AsyncDisposable {
       const joined = new System(member, environment, withCurrentRoot(capabilitySet(given), current))
       system = joined
       // A member that joins again is not checked, or one outdated process could lock out a running system.
-      if (environment.joinsAnyRelease !== true) await joined.#wiring.checkReleases(signal)
-      await joined.#wiring.serveMember((options) => joined.stop(options))
+      if (environment.joinsAnyRelease !== true) await joined.#parts.checkReleases(signal)
+      await joined.#parts.serveMember((options) => joined.stop(options))
       if (signal?.aborted === true) throw joiningCancelled(signal)
       return joined
     } catch (error) {
@@ -205,43 +208,43 @@ export class System implements AsyncDisposable {
     }
   }
 
-  private constructor(member: Member, machine: SystemEnvironment, capabilities: CapabilitySet) {
+  private constructor(member: Member, machine: StartEnvironment, capabilities: CapabilitySet) {
     this.#machine = machine
     this.environment = capabilities
     this.#memberships = new Memberships(this.#wire(member), machine.rejoining, async (next) => {
-      const wiring = this.#wire(next)
-      await wiring
+      const parts = this.#wire(next)
+      await parts
         .serveMember((options) => this.stop(options))
         .catch(async (error: unknown) => {
-          await wiring.close({ timeoutMs: 0 }).catch(() => undefined)
+          await parts.close({ timeoutMs: 0 }).catch(() => undefined)
           throw error
         })
-      return wiring
+      return parts
     })
-    this.#memberships.rejoined.add((former) => this.#wiring.inheritImports(former))
+    this.#memberships.rejoined.add((former) => this.#parts.work.inheritImports(former.work))
   }
 
-  #wire(member: Member): Wiring {
+  #wire(member: Member): Parts {
     const machine = this.#machine
     member.background.warn = (text) => machine.warn(text)
-    // A simulation, which has no project, treats every warning as a violation. So it gets no warnings that the program
-    // is not to blame for: notices, and late calls of the directory or a worker.
-    const isSimulated = machine.project === undefined
+    // A simulation treats every warning as a violation. So it gets no warnings that the program is not to blame for:
+    // notices, and late calls of the directory or a worker.
+    const { isSimulated = false } = machine
     if (!isSimulated) member.notices.add((text) => machine.warn(text))
     member.late.add((operations) => {
       if (!isSimulated || operations.some((each) => !/^(directory|runner|process)\./.test(each)))
         machine.warn(lateText(operations))
     })
-    const wiring = new machine.Wiring(member, machine, this.environment[rootName], this)
+    const parts = new machine.Parts(member, machine, this.environment[rootName], this)
     if (machine.followsRoot === true)
       followRoot(member, (root) => {
         Object.assign(this, { environment: withCurrentRoot(this.environment, root) })
-        wiring.continueWithRoot(this.environment[rootName])
+        parts.continueWithRoot(this.environment[rootName])
       })
-    return wiring
+    return parts
   }
 
-  get #wiring(): Wiring {
+  get #parts(): Parts {
     return this.#memberships.current
   }
 
@@ -259,8 +262,8 @@ export class System implements AsyncDisposable {
   }
 
   /** @internal The current member and its services, for Cardumen's own tools. A getter, so that logging a system omits it. */
-  get internals(): Wiring {
-    return this.#wiring
+  get internals(): Parts {
+    return this.#parts
   }
 
   /** This member's name, which is unique among the live members. */
@@ -326,15 +329,15 @@ export class System implements AsyncDisposable {
     if (isWorkList(service) || isWork(service)) {
       const serve = (work: Work): Promise<ServedWork> => this.#serveWork(work, handlers)
       const served = await (isWorkList(service) ? serveEach(service, serve) : serve(service))
-      if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(undefined)
+      if (this.#machine.copy !== undefined) await this.#parts.compute.kept.reportReady(undefined)
       return served
     }
     checkService('serve', service, 'a work, a list of works or a service, as in system.serve([shop, mails])')
     if (hasState(service)) {
-      const objects = await this.#memberships.keep(`the objects of ${service.name}`, (wiring) =>
-        wiring.objects.serve(service, handlers as object, options),
+      const objects = await this.#memberships.keep(`the objects of ${service.name}`, (parts) =>
+        parts.work.objects.serve(service, handlers as object, options),
       )
-      if (this.#machine.copy !== undefined) await this.#wiring.kept.reportReady(service)
+      if (this.#machine.copy !== undefined) await this.#parts.compute.kept.reportReady(service)
       return objects
     }
     if (options !== undefined) checkOptionNames('serve', options as ServeOptions, serveOptionNames)
@@ -350,7 +353,11 @@ export class System implements AsyncDisposable {
       this.#member.serve(service, tracer ? handlersWithSpans(tracer, service, given) : given, options),
     )
     if (this.#machine.copy !== undefined)
-      await this.#wiring.kept.reportReady(service, served.capabilityFor(0, options?.nameRights), options?.concurrency)
+      await this.#parts.compute.kept.reportReady(
+        service,
+        served.capabilityFor(0, options?.nameRights),
+        options?.concurrency,
+      )
     return served
   }
 
@@ -368,11 +375,11 @@ export class System implements AsyncDisposable {
         throw new CardumenError('closed', 'workOff was called on a system that is closed, or has lost its lease.', {
           hint: 'workOff closes the system, so join and serve again before each call.',
         })
-      if (!this.#wiring.durableServer.offer.hasCode)
+      if (!this.#parts.work.durableServer.offer.hasCode)
         throw new CardumenError('option-invalid', 'workOff was called in a process that serves no work.', {
           hint: 'Call "await system.serve(work)" first.',
         })
-      this.#workOff = this.#wiring.workOff(forMs, (closing) => this.#memberships.close(closing))
+      this.#workOff = this.#parts.workOff(forMs, (closing) => this.#memberships.close(closing))
       this.#workedOff = this.#workOff.answer.catch(() => undefined)
     } else this.#workOff.limit(forMs)
     try {
@@ -386,8 +393,8 @@ export class System implements AsyncDisposable {
     const serving = `${this.#member.address}.${++this.#servingCount}`
     const served = await this.#memberships.keep(
       `the work ${work[workKey].name}`,
-      (wiring) => wiring.serveWork(work, options, serving),
-      (wiring, { concurrency }) => wiring.serveWork(work, { ...options, concurrency }, serving),
+      (parts) => parts.work.serve(work, options, serving),
+      (parts, { concurrency }) => parts.work.serve(work, { ...options, concurrency }, serving),
     )
     this.#machine.onServed?.(work)
     return served
@@ -411,7 +418,7 @@ export class System implements AsyncDisposable {
   async keep(path: string, module: ModuleUrl, options?: KeepOptions): Promise<ServiceDescription> {
     checkWrite('system', 'keep')
     return await this.#gate.call(options, async (rest) =>
-      (await this.#wiring.kept.client()).keep(path, module, rest, this.environment),
+      (await this.#parts.compute.kept.client()).keep(path, module, rest, this.environment),
     )
   }
 
@@ -419,7 +426,7 @@ export class System implements AsyncDisposable {
   get services(): Services {
     return (this.#services ??= gated(
       this.#gate,
-      this.#memberships.follow(({ kept }) => kept.services),
+      this.#memberships.follow(({ compute }) => compute.kept.services),
       methodsOf.services,
     ))
   }
@@ -455,7 +462,7 @@ export class System implements AsyncDisposable {
     options?: { readonly signal?: Signal; readonly timeoutMs?: number },
   ): Promise<Capability> {
     checkWrite('system', 'createObject')
-    return await this.#gate.call(options, (rest) => this.#wiring.objects.create(service, path, rest))
+    return await this.#gate.call(options, (rest) => this.#parts.work.objects.create(service, path, rest))
   }
 
   /**
@@ -468,7 +475,7 @@ export class System implements AsyncDisposable {
     options?: TransactionOptions,
   ): Promise<Result> {
     if (options?.key === undefined) checkWrite('system', 'transaction')
-    return await this.#gate.call(options, (rest) => this.#wiring.objects.transactions.run(work, rest))
+    return await this.#gate.call(options, (rest) => this.#parts.work.objects.transactions.run(work, rest))
   }
 
   /** Starts runs of a work, which any member that serves it executes. */
@@ -481,13 +488,13 @@ export class System implements AsyncDisposable {
    */
   open<Ops extends Operations>(service: Service<Ops>, ...given: readonly [target?: string | Capability]): Client<Ops>
   open(service: Service | Work, ...given: readonly [target?: string | Capability]): object {
-    if (isWork(service)) return this.#wiring.openWork(service)
+    if (isWork(service)) return this.#parts.work.open(service)
     checkService('open', service, 'one work or service, as in system.open(defineWork("shop"))')
     // An explicit `undefined`, such as a missing capability, must not fall back to the service's name.
     const target = given.length === 0 ? service.name : (given[0] as string | Capability)
     const { tracer } = this.#member
-    const current = this.#memberships.perMember((wiring) =>
-      hasState(service) ? wiring.objects.open(service, target) : this.#open(service, target),
+    const current = this.#memberships.perMember((parts) =>
+      hasState(service) ? parts.work.objects.open(service, target) : this.#open(service, target),
     )
     const client = forwardingClient(service, this.#gate, current as () => Calls)
     return tracer ? clientWithSpans(tracer, service, client, target) : client
@@ -501,9 +508,9 @@ export class System implements AsyncDisposable {
       const found = typeof target === 'string' ? (await this.directory.lookup(target, options)).capabilities : [target]
       for (const capability of found.filter(isServedOnDemand)) {
         const copies =
-          service.prefix === Standard.prefix ? undefined : await this.#wiring.kept.copiesAt(capability, options)
+          service.prefix === Standard.prefix ? undefined : await this.#parts.compute.kept.copiesAt(capability, options)
         if (copies !== undefined) return { forNow: copies }
-        await this.#wiring.ensureServed(capability)
+        await this.#parts.ensureServed(capability)
       }
       return found
     })
@@ -542,7 +549,7 @@ export class System implements AsyncDisposable {
     return (this.#directory ??= this.#followDirectory(({ directory }) => directory))
   }
 
-  #followDirectory(make: (wiring: Wiring) => Directory): Directory {
+  #followDirectory(make: (parts: Parts) => Directory): Directory {
     const followed: Directory = this.#memberships.follow(make, (current) => {
       const follow = ({ capability }: Directory): Directory =>
         capability === followed.capability ? followed : this.openDirectory(capability)
@@ -569,15 +576,15 @@ export class System implements AsyncDisposable {
 
   /** Immutable, replicated files, by capability or by their paths below the root directory. */
   get files(): Files {
-    return (this.#files ??= this.#followFiles((wiring) =>
+    return (this.#files ??= this.#followFiles((parts) =>
       lazyFiles(
-        () => wiring.fileStore(),
-        () => wiring.directory.capability,
+        () => parts.files.store(),
+        () => parts.directory.capability,
       ),
     ))
   }
 
-  #followFiles(make: (wiring: Wiring) => Files): Files {
+  #followFiles(make: (parts: Parts) => Files): Files {
     const gate = this.#gate
     let unhashed: Files | undefined
     const files = this.#memberships.follow(
@@ -596,7 +603,7 @@ export class System implements AsyncDisposable {
 
   /** Memory that programs on several hosts share. */
   get segments(): Segments {
-    const memory = (): Promise<Segments> => this.#wiring.memory.get()
+    const memory = (): Promise<Segments> => this.#parts.files.memory.get()
     const segments: Segments = {
       create: async (...given) => (await memory()).create(...given),
       open: async (...given) => (await memory()).open(...given),
@@ -610,7 +617,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `right-missing`, `wrong-kind`, `out-of-bounds`, `too-large`, and errors of the directory.
    */
   async map(target: Segment | string | Capability, options?: RegionOptions): Promise<Region> {
-    return await this.#gate.call(options, async (rest) => (await this.#wiring.memory.get()).map(target, rest))
+    return await this.#gate.call(options, async (rest) => (await this.#parts.files.memory.get()).map(target, rest))
   }
 
   /** The audit: who entered, changed, revoked and destroyed what. */
@@ -627,13 +634,13 @@ export class System implements AsyncDisposable {
   import<Module>(module: string | { readonly href: string }, options?: ImportOptions): DurableModule<Module> {
     if (options !== undefined)
       checkOptionNames('import', options, ['timeoutMs', 'idempotent', 'on', 'allocation', 'sendCode'])
-    const imported = this.#wiring.jobs.importModule<Module>(
+    const imported = this.#parts.compute.jobs.importModule<Module>(
       module,
       options,
-      () => this.#wiring.jobs,
+      () => this.#parts.compute.jobs,
       this.#gate,
     ) as DurableModule<Module>
-    this.#wiring.onImported(typeof module === 'string' ? module : module.href)
+    this.#parts.work.onImported(typeof module === 'string' ? module : module.href)
     return imported
   }
 
@@ -641,7 +648,7 @@ export class System implements AsyncDisposable {
   get runs(): Runs {
     return (this.#runs ??= gated(
       this.#gate,
-      this.#memberships.follow(({ runs }) => runs),
+      this.#memberships.follow(({ work }) => work.runs),
       methodsOf.runs,
     ))
   }
@@ -653,7 +660,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   queue(target: string | Capability, options?: QueueOptions & Foreign<'queueOptions'>): Queue {
-    return gated(this.#gate, this.#wiring.queues.open(queuePathOf(target), options), methodsOf.queue)
+    return gated(this.#gate, this.#parts.work.queues.open(queuePathOf(target), options), methodsOf.queue)
   }
 
   /**
@@ -669,7 +676,7 @@ export class System implements AsyncDisposable {
   ): Promise<Schedule> {
     checkWrite('system', 'schedule')
     const declared = await this.#gate.call(options, (rest) =>
-      this.#wiring.schedules.declare(target, pattern, remote, rest ?? {}),
+      this.#parts.work.schedules.declare(target, pattern, remote, rest ?? {}),
     )
     return this.#memberships.mayRejoin ? this.#scheduleAt(target, true) : declared
   }
@@ -677,13 +684,13 @@ export class System implements AsyncDisposable {
   /** The schedules, whichever process has declared them. */
   get schedules(): Schedules {
     return (this.#schedules ??= this.#memberships.follow<Schedules>(
-      ({ schedules }) => schedules,
+      ({ work }) => work.schedules,
       () => ({ get: (target) => this.#scheduleAt(target, false) }),
     ))
   }
 
   #scheduleAt(target: string | Capability, hasExisted: boolean): Schedule {
-    const handle = this.#memberships.follow(({ schedules }) => schedules.handleOf(target, hasExisted))
+    const handle = this.#memberships.follow(({ work }) => work.schedules.handleOf(target, hasExisted))
     return gated(this.#gate, handle, methodsOf.schedule)
   }
 
@@ -706,10 +713,10 @@ export class System implements AsyncDisposable {
     const wanted = { capabilities: options.kind === 'user' ? {} : this.environment, ...options }
     return await withInput(wanted, (given) =>
       this.#gate.call({ signal: options.signal }, () => {
-        if (!this.#wiring.faults.concerns(given)) return this.#wiring.jobs.runProgram(module, given)
-        return this.#wiring.faults
+        if (!this.#parts.compute.faults.concerns(given)) return this.#parts.compute.jobs.runProgram(module, given)
+        return this.#parts.compute.faults
           .environmentOf(given)
-          .then((env) => this.#wiring.jobs.runProgram(module, { ...given, env }))
+          .then((env) => this.#parts.compute.jobs.runProgram(module, { ...given, env }))
       }),
     )
   }
@@ -725,9 +732,10 @@ export class System implements AsyncDisposable {
     options: TogetherOptions = {},
   ): Promise<{ -readonly [Index in keyof Programs]: RemoteProgram }> {
     const started = await withInputs<TogetherProgram, RemoteProgram[]>(programs, async (held) => {
-      const runTogether = this.#machine.runTogether ?? (await import('../compute/together/client.ts')).runTogether
+      const runTogether =
+        this.#machine.preloaded?.runTogether ?? (await import('../compute/together/client.ts')).runTogether
       return await this.#gate.call(options, (rest) =>
-        runTogether({ client: this.#wiring.jobs, member: this.#member, run: this.run.bind(this) }, held, rest),
+        runTogether({ client: this.#parts.compute.jobs, member: this.#member, run: this.run.bind(this) }, held, rest),
       )
     })
     return started as { [Index in keyof Programs]: RemoteProgram }
@@ -752,7 +760,7 @@ export class System implements AsyncDisposable {
     ])
     return await withInput(options, (given) =>
       this.#gate.call({ signal: options.signal }, async () => {
-        const executables = await this.#wiring.executables()
+        const executables = await this.#parts.compute.executables()
         return await executables.start(file, { ...given, capabilities: options.capabilities ?? this.environment })
       }),
     )
@@ -764,7 +772,9 @@ export class System implements AsyncDisposable {
    */
   async offerRun(options: OfferOptions = {}): Promise<RunServer> {
     checkOptionNames('offerRun', options, ['threads', 'memoryMegabytesMax', 'acceptCode'])
-    return await this.#memberships.keep('its offer to run', (wiring) => wiring.startRun({ isPublic: true, ...options }))
+    return await this.#memberships.keep('its offer to run', (parts) =>
+      parts.compute.startRun({ isPublic: true, ...options }),
+    )
   }
 
   /**
@@ -795,7 +805,11 @@ export class System implements AsyncDisposable {
   }
 
   #lock(target: string | Capability, kind: 'lock' | 'semaphore', units: number): SystemSemaphore {
-    return withCheckedHolds(gated(this.#gate, this.#wiring.lock(target, kind, units), methodsOf.lock), kind, target)
+    return withCheckedHolds(
+      gated(this.#gate, this.#parts.coordination.lock(target, kind, units), methodsOf.lock),
+      kind,
+      target,
+    )
   }
 
   /** A semaphore that starts with no units signals: any member may release, and a member's death returns nothing. */
@@ -814,7 +828,7 @@ export class System implements AsyncDisposable {
     checkFlag('recover', recover)
     return recover
       ? this.#lock(target, 'semaphore', units)
-      : gated(this.#gate, this.#wiring.signallingSemaphore(target, units), methodsOf.signallingSemaphore)
+      : gated(this.#gate, this.#parts.coordination.signallingSemaphore(target, units), methodsOf.signallingSemaphore)
   }
 
   /**
@@ -822,7 +836,7 @@ export class System implements AsyncDisposable {
    * @throws CardumenError `name-invalid`, `option-invalid`.
    */
   event(target: string | Capability): SystemEvent {
-    return gated(this.#gate, this.#wiring.event(target), methodsOf.event)
+    return gated(this.#gate, this.#parts.coordination.event(target), methodsOf.event)
   }
 
   /**
@@ -839,9 +853,9 @@ export class System implements AsyncDisposable {
     checkOptionNames('lead', options, ['signal', 'priority'])
     const hold = beginHold('leadership of', target)
     try {
-      return await this.#memberships.repeat(options.signal, ({ member, leaders }) => {
+      return await this.#memberships.repeat(options.signal, ({ member, coordination }) => {
         member.reach.beginServing()
-        return leaders.lead(target, options, work)
+        return coordination.leaders.lead(target, options, work)
       })
     } finally {
       hold.isOver = true
@@ -851,7 +865,7 @@ export class System implements AsyncDisposable {
   /** The leader, as last seen; undefined if there is none, or it is making way for a higher priority. */
   async leader(target: string | Capability, options: { readonly signal?: Signal } = {}): Promise<Leader | undefined> {
     checkOptionNames('leader', options, ['signal'])
-    return await this.#gate.call(options, (rest) => this.#wiring.leaders.current(target, rest.signal))
+    return await this.#gate.call(options, (rest) => this.#parts.coordination.leaders.current(target, rest.signal))
   }
 
   /** Yields what `leader` would return, now and after each change, until the signal aborts or the system closes. */
@@ -860,7 +874,9 @@ export class System implements AsyncDisposable {
     options: { readonly signal?: Signal } = {},
   ): AsyncIterable<Leader | undefined> {
     checkOptionNames('watchLeader', options, ['signal'])
-    return this.#memberships.repeatLoop(options.signal, ({ leaders }) => leaders.watch(target, options.signal))
+    return this.#memberships.repeatLoop(options.signal, ({ coordination }) =>
+      coordination.leaders.watch(target, options.signal),
+    )
   }
 
   /**
@@ -869,7 +885,7 @@ export class System implements AsyncDisposable {
    */
   async publish<Input>(topic: Topic<Input, unknown>, message: NoInfer<Input>, options?: PublishOptions): Promise<void> {
     checkWrite('system', 'publish')
-    await this.#gate.call(options, (rest) => this.#wiring.topics.publish(topic, message, rest))
+    await this.#gate.call(options, (rest) => this.#parts.coordination.topics.publish(topic, message, rest))
   }
 
   /**
@@ -882,9 +898,9 @@ export class System implements AsyncDisposable {
     let current: SubscribedMessages<Output> | undefined
     const messages = this.#memberships.repeatLoop(
       (options as SubscribeOptions | undefined)?.signal,
-      ({ member, topics }) => {
+      ({ member, coordination }) => {
         member.reach.beginServing()
-        current = topics.subscribe(topic, options)
+        current = coordination.topics.subscribe(topic, options)
         return current
       },
     )
@@ -904,8 +920,12 @@ export class System implements AsyncDisposable {
     options?: ReadTopicOptions,
   ): AsyncGenerator<TopicMessage<Output>, void> {
     let after: number | undefined
-    return this.#memberships.repeatLoop(options?.signal, ({ topics }) =>
-      topics.read(topic, after === undefined ? options : { ...options, after }, (position) => (after = position)),
+    return this.#memberships.repeatLoop(options?.signal, ({ coordination }) =>
+      coordination.topics.read(
+        topic,
+        after === undefined ? options : { ...options, after },
+        (position) => (after = position),
+      ),
     )
   }
 
@@ -913,7 +933,7 @@ export class System implements AsyncDisposable {
   subscription(topic: Topic, name: string): Subscription {
     return gated(
       this.#gate,
-      this.#memberships.follow(({ topics }) => topics.subscription(topic, name)),
+      this.#memberships.follow(({ coordination }) => coordination.topics.subscription(topic, name)),
       methodsOf.subscription,
     )
   }
@@ -929,7 +949,7 @@ export class System implements AsyncDisposable {
   ): TupleSpace<Tuple, Input> {
     return gated(
       this.#gate,
-      this.#memberships.follow((wiring) => wiring.tuples(target, schema)),
+      this.#memberships.follow((parts) => parts.coordination.tuples(target, schema)),
       methodsOf.tuples,
     ) as unknown as TupleSpace<Tuple, Input>
   }
@@ -942,7 +962,7 @@ export class System implements AsyncDisposable {
   group<Message = unknown, State = unknown>(target: string | Capability): Group<Message, State> {
     return gated(
       this.#gate,
-      this.#memberships.follow((wiring) => wiring.group(target)),
+      this.#memberships.follow((parts) => parts.coordination.group(target)),
       methodsOf.group,
     ) as Group<Message, State>
   }

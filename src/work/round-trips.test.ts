@@ -211,7 +211,8 @@ describe('a listing', () => {
 
   it('of queues counts their jobs in one query, and agrees with each description', ({ mock }) =>
     play(async (system) => {
-      const { member, queues } = system.internals
+      const { member } = system.internals
+      const { queues } = system.internals.work
       await system.serve(work)
       for (const number of numbers) {
         const queue = system.queue(`/queues/${number}`, { concurrency: 1 + number })
@@ -237,8 +238,8 @@ describe('a listing', () => {
       await system.serve(work)
       for (const number of numbers)
         await system.schedule(`/schedules/${number}`, { every: 3_600_000 }, system.open(work).run)
-      const previews = mock.method(system.internals.runs.starts.declarations, 'preview').mock
-      assert.equal((await Array.fromAsync(system.internals.schedules.list())).length, numbers.length)
+      const previews = mock.method(system.internals.work.runs.starts.declarations, 'preview').mock
+      assert.equal((await Array.fromAsync(system.internals.work.schedules.list())).length, numbers.length)
       assert.equal(previews.callCount(), 1)
     }))
 })

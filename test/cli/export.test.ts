@@ -111,7 +111,7 @@ describe('an exported folder', () => {
   it('lists a file that changes during the listing', async (t) => {
     const folder = folderWith({ log: '' })
     await using _exported = await exportFolder(host, folder, '/changing')
-    const store = await reader.internals.fileStore()
+    const store = await reader.internals.files.store()
     const kindOf = store.kindOf.bind(store)
     t.mock.method(store, 'kindOf').mock.mockImplementationOnce((capability) => {
       writeFileSync(join(folder, 'log'), 'line')

@@ -60,7 +60,11 @@ describe('programs that start together', () => {
 
   it('can be modules that were sent, and user processes', async () => {
     const sent = new URL('./fixtures/echo-program.ts', import.meta.url)
-    const program = { module: sent, stdin: 'sent', bundle: await caller.internals.bundles.storeBriefly(sent.href) }
+    const program = {
+      module: sent,
+      stdin: 'sent',
+      bundle: await caller.internals.compute.bundles.storeBriefly(sent.href),
+    }
     for (const { stdout } of await caller.runTogether([program, { ...program, kind: 'user' }]))
       assert.match(await stdout.text(), /SENT/)
   })

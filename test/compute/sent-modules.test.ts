@@ -203,14 +203,14 @@ describe('a module that is sent to another host', slowWithEtcd, () => {
 
   it("runs in the stored version after an edit, and unconfined only on its sender's host", async () => {
     a.write('rate.ts', rateText(2))
-    const bundle = await system.internals.bundles.store(path, 'holder')
+    const bundle = await system.internals.compute.bundles.store(path, 'holder')
     a.write('rate.ts', rateText(3))
     assert.equal(await outputOf(path, { bundle }), '2 confined')
     assert.equal(await outputOf(path, { bundle, on: system.name }), '2 free')
   })
 
   it('is fetched again if its files are corrupt, and does not run if every copy is', async () => {
-    const bundle = await system.internals.bundles.store(path, 'holder')
+    const bundle = await system.internals.compute.bundles.store(path, 'holder')
     assert.equal(await outputOf(path, { bundle }), '3 confined')
     const corrupt = (machine: Machine): void => {
       const { digest } = bundle

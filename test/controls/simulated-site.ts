@@ -89,7 +89,7 @@ export class SimulatedSite implements Site, Disposable {
   async startWorker(release: string, deadlineMs: number): Promise<void> {
     const name = workerOf(release)
     const system = await this.#world.restart(name)
-    system.internals.versions.release = release
+    system.internals.work.versions.release = release
     await this.#world.on(name, () => serveApplication(system, this.ledger, deadlineMs))
   }
 
@@ -193,7 +193,7 @@ export class SimulatedSite implements Site, Disposable {
   async #startDaemon(release: string): Promise<void> {
     const { ledger } = this
     const system = await this.#world.restart(daemonOf(release))
-    system.internals.versions.release = release
+    system.internals.work.versions.release = release
     const daemon = new VirtualDaemon(
       system,
       ({ program, signal }) => runProgram(ledger, system, program.options.args ?? [], signal),

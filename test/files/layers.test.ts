@@ -27,7 +27,7 @@ describe('among the versions of a file', () => {
   after(() => system.close())
 
   it('a write stores only its bytes, and reads none', async (test) => {
-    const { counts } = await system.internals.fileStore()
+    const { counts } = await system.internals.files.store()
     const earlierBytes = counts.writtenBytes
     await system.files.put('/f', randomBytes(2_000_000))
     const read = test.mock.method(system.internals.contents, 'read')

@@ -128,8 +128,8 @@ describe('a detached program in a mount', slowWithFuse, () => {
   it('waits to start, and can be killed while a change waits', async (context) => {
     const { system } = daemon
     const away = () => Promise.reject(new CardumenError('engine-failed', 'The database is away.'))
-    const executables = await system.internals.executables()
-    context.mock.method(system.internals, 'executables', async () => executables)
+    const executables = await system.internals.compute.executables()
+    context.mock.method(system.internals.compute, 'executables', async () => executables)
     context.mock.method(executables, 'supervise', away, { times: 1 })
     await daemon.submit('late', 'cat old')
     const delayed = once(programDelays, String(await daemon.submit('killed', 'mv old new')))

@@ -30,7 +30,7 @@ class Stage {
   serve(member: string, flow: Flow, release?: string) {
     const functions = { flow: () => flow(), fixed: pinned(() => flow()), child: () => this.guarded(() => this.nap()) }
     return this.world.on(member, (system) => {
-      system.internals.versions.release = release
+      system.internals.work.versions.release = release
       return system.serve(defineWork('shop', functions))
     })
   }

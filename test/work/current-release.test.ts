@@ -24,7 +24,7 @@ function workOf(release: number) {
 
 function serve(world: World, member: string, release: number): Promise<ServedWork> {
   return world.on(member, (system) => {
-    system.internals.versions.release = String(release)
+    system.internals.work.versions.release = String(release)
     return system.serve(workOf(release))
   })
 }
@@ -151,7 +151,7 @@ it('describing a schedule does not create the queue that a later release declare
     // This start makes the member read the new declaration.
     await web.open(named).job.with({ queue: '/queues/other' }).start()
     assert.equal((await schedule.describe()).problem, undefined)
-    assert.equal(await web.internals.queues.existingIdOf(queue), undefined)
+    assert.equal(await web.internals.work.queues.existingIdOf(queue), undefined)
     await web.queue(queue).pause()
     assert.match((await schedule.describe()).problem ?? '', /queue \/queues\/q is paused/)
   }))

@@ -119,7 +119,7 @@ class Deployment {
     this.#world = world
     this.#web = web
     this.#model = model
-    web.internals.versions.release = 'web-57'
+    web.internals.work.versions.release = 'web-57'
     web.internals.member.notices.add((text) => this.#notices.push(text))
   }
 
@@ -153,7 +153,7 @@ class Deployment {
       const warns = this.#model.start(member, instance)
       const work = this.#workOf(member, system, instance)
       const { where } = system.open(work)
-      system.internals.versions.release = instance.release.name
+      system.internals.work.versions.release = instance.release.name
       this.#served.set(member, await system.serve(work))
       await system.schedule('/shared', instance.release.pattern, where)
       if (!this.#model.current.includes(instance) && !this.#declared.has(instance.release)) this.#standing.clear()

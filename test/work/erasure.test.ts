@@ -36,7 +36,7 @@ async function plant(system: System): Promise<void> {
   const queue = system.queue('/queues/q', { ratePerGroup: { calls: 100, perMs: 3_600_000 } })
   await system.serve(shop)
   const { runs } = system.internals.member.engine
-  await runs.endings(await system.internals.queues.idOf(queue, {}))
+  await runs.endings(await system.internals.work.queues.idOf(queue, {}))
   for (const text of [ana, ben]) {
     const options = { tags: [text], queue, group: text }
     await Promise.all(
@@ -161,7 +161,7 @@ describe('an erasure with PostgreSQL', needsPostgres, () => {
       await late.start(text.repeat(10_000))
       await echo.with({ key: 'taken' })('first')
       await connection.query('commit')
-      await system.internals.runs.committed.apply()
+      await system.internals.work.runs.committed.apply()
       await system.runs.delete('taken')
     }
     assert.partialDeepStrictEqual(await client.runs.erase({ tag: ana }), { runs: 5, calls: 1 })

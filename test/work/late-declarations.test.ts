@@ -62,7 +62,8 @@ it('a failure handler is erased by the tag of a run that is gone', slow, () =>
 
 it('a new handler gets no failure from the time when the same functions were served without a declaration', slow, () =>
   simulated(async (system) => {
-    const { member, versions } = system.internals
+    const { member } = system.internals
+    const { versions } = system.internals.work
     await (await system.serve(defineWork('shop', functions))).close()
     await assert.rejects(system.open(named).order.with({ key: 'old', deadlineMs: 1_000 })(1))
     const [first] = await versions.order.of('work:shop')

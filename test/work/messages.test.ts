@@ -175,7 +175,7 @@ describe('a run that waits for one name while another lies unread', () => {
 describe('a message from a tool', () => {
   async function sent(system: System, run: RunHandle, name: string, value: unknown): Promise<object> {
     await system.sleep(settleMs)
-    return await system.internals.runs.sendManually(run.key, { name, value, awaitsVerdict: true })
+    return await system.internals.work.runs.sendManually(run.key, { name, value, awaitsVerdict: true })
   }
 
   it('never fails the run, and its sender learns whether the run has dropped it', () =>
@@ -233,7 +233,7 @@ it(
       if (awaiting !== undefined) await run.send('aproval')
     }
     const typed = { name: 'approval', value: 'yes', awaitsVerdict: true }
-    assert.match((await system.internals.runs.sendManually(run.key, typed)).refusal ?? '', /expected boolean/)
+    assert.match((await system.internals.work.runs.sendManually(run.key, typed)).refusal ?? '', /expected boolean/)
     await transaction.query('begin')
     for (const options of [{}, { transaction }]) {
       await assert.rejects(run.send(Approval, 'yes' as never, options), refused)

@@ -71,7 +71,7 @@ function play(first: Main, direct: (stage: Stage) => Promise<void>, options: Sta
         const settle = () => system.sleep(2_000)
         const serve = (name: string, main: Main) =>
           world.on(name, (own) => {
-            own.internals.versions.release = name.slice(1)
+            own.internals.work.versions.release = name.slice(1)
             return own.serve(workOf(main), {
               onFailed: () => bank.failures++,
               onUndoOwed: (undos) => bank.reports.push(...undos.map(({ reason }) => reason)),

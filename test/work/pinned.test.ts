@@ -80,7 +80,8 @@ describe('a pinned function of a work', () => {
     const functions = [order, order.with({ queue: '/queues/shop' }), parent, cycle, loose]
     const keys = await Promise.all(functions.map((each) => waiting(each.start())))
     const system = await deployment.serve('2')
-    const { member, workers } = system.internals
+    const { member } = system.internals
+    const { workers } = system.internals.work
     const [, old] = await versionsInUse(member.engine, workers, () => undefined)
     assert.deepEqual(old?.neededBy, keys.slice(0, 4).toSorted())
     assert.deepEqual(await Promise.all(keys.map((key) => finish(system, key))), ['1', '1', '1', '2', '2'])
@@ -223,7 +224,7 @@ export const trial = pinned(() => step.receive('go', anything).then(() => [proce
   await using system = await join({ home: b.home, leaseTtlMs: 60_000 })
   const run = system.runs.get(key)
   await run.send('go', true)
-  await until(async () => (await system.internals.workers.read()).length === 1, 'b to take runs')
+  await until(async () => (await system.internals.work.workers.read()).length === 1, 'b to take runs')
   assert.match((await run.describe()).problem ?? '', /or may execute its bundle/)
   await b.output(['down'])
   await up({ SECRET: 'of b' })

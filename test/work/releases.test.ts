@@ -54,7 +54,8 @@ it('runs go to the highest release that has their function, whichever joined las
 
   const run = await old.open(shop).legacy.start()
   await untilWaiting(run)
-  const { member, workers } = old.internals
+  const { member } = old.internals
+  const { workers } = old.internals.work
   assert.partialDeepStrictEqual(await versionsInUse(member.engine, workers, () => undefined), [
     { release: '1.10', isCurrent: true, runs: 0 },
     { release: '1.9', isCurrent: false, members: [old.name], neededBy: [run.key] },
@@ -133,7 +134,8 @@ it('a daemon returns to the files of the older program when the newer has ended'
     assert.equal(await run.result(), release)
     return program
   }
-  const { member, workers } = daemon.internals
+  const { member } = daemon.internals
+  const { workers } = daemon.internals.work
   const untilDaemonHas = (wanted: string): Promise<unknown> =>
     until(async () => {
       const versions = await versionsInUse(member.engine, workers, () => undefined)

@@ -43,7 +43,7 @@ function play(name: string, test: (stage: Stage) => Promise<void>): void {
     start: (member, release, defaults = {}, queues) =>
       world.on(member, async (system) => {
         const work = defineWork('jobs', functions, { defaults })
-        system.internals.versions.release = release
+        system.internals.work.versions.release = release
         const served = await system.serve(work, { queues })
         return {
           schedule: (path, pattern) => world.on(member, () => system.schedule(path, pattern, system.open(work).job)),
@@ -73,7 +73,7 @@ describe('limits', () => {
             await system.sleep(200)
             if (release === '1') running--
           }
-          system.internals.versions.release = release
+          system.internals.work.versions.release = release
           const work = defineWork('jobs', { job }, { defaults: limited('/q', concurrency) })
           return system.serve(work, { concurrency: release === '1' ? 10 : 1 })
         })
@@ -132,7 +132,7 @@ describe('regions', () => {
               await system.sleep(200)
               if (release === '1') running--
             }
-            system.internals.versions.release = release
+            system.internals.work.versions.release = release
             const work = defineWork('jobs', { job }, { defaults: limited(queue, concurrency) })
             return system.serve(work, { concurrency: release === '1' ? 10 : 1 })
           })
@@ -204,7 +204,7 @@ describe('regions', () => {
       const serve = (member: string, release: string, queue: string): Promise<ServedWork> =>
         world.on(member, (system) => {
           const defaults = { queue, functions: { job: { onFailure: 'other' } } } as const
-          system.internals.versions.release = release
+          system.internals.work.versions.release = release
           return system.serve(defineWork('jobs', failing, { defaults }), { queues: [queue] })
         })
       await serve('m1', '1', '/eu')
@@ -305,7 +305,7 @@ describe('patterns', () => {
       const old = await start('m1', '1')
       await old.schedule('/s', daily)
       await (await start('m2', '2')).schedule('/s', monthly)
-      web.internals.versions.release = release
+      web.internals.work.versions.release = release
       // A process of release 1 declares what that release does at its start.
       if (release === '1') await web.schedule('/s', daily, web.open(named).job)
       await web.schedule('/s', weekly, web.open(named).job)
@@ -316,7 +316,7 @@ describe('patterns', () => {
     })
 
   play('a release that no worker has had waits for none', async ({ web, start }) => {
-    web.internals.versions.release = '7'
+    web.internals.work.versions.release = '7'
     const worker = await start('m1', '412')
     await worker.schedule('/s', monthly)
     for (const pattern of [daily, weekly]) {
@@ -386,7 +386,7 @@ describe('patterns', () => {
 
   play('callers that are deployed first get their pattern with their workers', async ({ web, start, restart }) => {
     await (await start('m1', '1')).schedule('/s', daily)
-    web.internals.versions.release = '2'
+    web.internals.work.versions.release = '2'
     await web.schedule('/s', monthly, web.open(named).job)
     await (await restart('m1', '1')).schedule('/s', daily)
     await restart('m2', '2')

@@ -29,7 +29,8 @@ class Bed {
 
   async live<Result>(name: string, act: (system: System) => Promise<Result>): Promise<Result> {
     const system = await this.world.restart(name)
-    const { versions, member } = system.internals
+    const { member } = system.internals
+    const { versions } = system.internals.work
     versions.release = this.release
     const find = member.engine.runs.find.bind(member.engine.runs)
     member.engine.runs.find = async (selector, page) => {

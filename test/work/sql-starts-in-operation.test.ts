@@ -124,7 +124,7 @@ describe('a call in SQL', needsPostgres, () => {
     }
     const serving = worker.serve(next)
     await until(() => isHeld)
-    const { declarations } = applier.internals.runs.starts
+    const { declarations } = applier.internals.work.runs.starts
     const distrust = declarations.distrust.bind(declarations)
     // The applier has seen the gap when it asks again.
     declarations.distrust = (conditions) => {
@@ -132,7 +132,7 @@ describe('a call in SQL', needsPostgres, () => {
       distrust(conditions)
     }
     await site.sql(startAndSend)
-    await applier.internals.runs.committed.apply()
+    await applier.internals.work.runs.committed.apply()
     gate.resolve()
     await serving
     assert.deepEqual(await Array.fromAsync(refusedWrites(own)), [])

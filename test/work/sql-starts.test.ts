@@ -315,7 +315,7 @@ describe('a call in SQL', needsPostgres, () => {
 
   it('does not replace its own run in a process that has read it before another applied it', async (test) => {
     await using client = connect({ engine: site.engine })
-    const { starts } = site.system.internals.runs
+    const { starts } = site.system.internals.work.runs
     const withFixedPlace = starts.withFixedPlace.bind(starts)
     test.mock.method(starts, 'withFixedPlace', async (...given: Parameters<typeof withFixedPlace>) => {
       await client.runs.get('once').result()

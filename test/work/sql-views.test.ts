@@ -130,7 +130,7 @@ async function assertDemand(system: System, query: Query): Promise<void> {
     for (const group of ['a', 'a', 'a', 'b']) await mail.with({ queue, group }).start(secret)
   }
   await expect(['shop', 3 + 2 + 1 + 2 + 3, 0], ['shop-clock', 0, 1])
-  const spent = await system.internals.queues.servedIdOf('/queues/limited-0')
+  const spent = await system.internals.work.queues.servedIdOf('/queues/limited-0')
   await member.engine.runs.changeQueue(spent, { kind: 'restore-starts', starts: [[system.clock.wallMs(), 2]] })
   await expect(['shop', 3 + 1 + 2 + 3, 0], ['shop-clock', 0, 1])
   await pauseWork(member)

@@ -233,11 +233,11 @@ it('a member that was stopped within a start does not remove the run of a later 
     const options = { key: 'same', replace: 'ended' }
     const applyAndAwait = (): Promise<unknown> =>
       site.call(async (system) => {
-        await system.internals.runs.committed.apply()
+        await system.internals.work.runs.committed.apply()
         await system.runs.get('same').result()
       })
     table.isHeld = true
-    const { starts } = world.system('a1').internals.runs
+    const { starts } = world.system('a1').internals.work.runs
     const changeFor = starts.changeFor.bind(starts)
     const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     starts.changeFor = (...given) => {
@@ -245,7 +245,7 @@ it('a member that was stopped within a start does not remove the run of a later 
       return resumed.promise.then(() => changeFor(...given))
     }
     site.commitStarts([options], 0)
-    const stopped = world.on('a1', (system) => system.internals.runs.committed.apply())
+    const stopped = world.on('a1', (system) => system.internals.work.runs.committed.apply())
     await reached.promise
     await applyAndAwait()
     site.commitStarts([options], 1)

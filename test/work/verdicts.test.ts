@@ -42,7 +42,7 @@ function play(
     (world) =>
       world.on('m1', async (system) => {
         const serve = (own: System, functions: Functions) => {
-          own.internals.versions.release = own.name.slice(1)
+          own.internals.work.versions.release = own.name.slice(1)
           return own.serve(workOf(functions))
         }
         const served = await serve(system, first)

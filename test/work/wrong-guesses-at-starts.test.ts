@@ -37,7 +37,7 @@ function newShop(name: string) {
 const refusal = { code: 'option-invalid' }
 
 async function queuesOf(system: System): Promise<string[]> {
-  return (await system.internals.queues.byPath()).map(([path]) => path)
+  return (await system.internals.work.queues.byPath()).map(([path]) => path)
 }
 
 for (const [what, force] of Object.entries(wrongGuesses))

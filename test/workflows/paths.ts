@@ -129,7 +129,7 @@ class Simulation implements Played {
 
   async #serve(system: System): Promise<void> {
     if (this.#hasRelease2 || this.#trial.statesRelease === true)
-      system.internals.versions.release = String(this.#release)
+      system.internals.work.versions.release = String(this.#release)
     if (this.#path === 'in a module') return void (await system.offerRun({ threads: 1 }))
     const isSpare = system.name === 'client'
     const functions = this.#functions(system.clock, isSpare)

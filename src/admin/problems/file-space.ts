@@ -62,7 +62,7 @@ export class FileSpaceCheck {
   async #sizesAt({ usedBytes, totalBytes }: SpaceFigures): Promise<FolderSizes> {
     if (this.#counted === undefined || Math.abs(usedBytes - this.#counted.usedBytes) > totalBytes * recountShare) {
       const count = async (): Promise<FolderSizes> =>
-        (await this.#system.internals.fileStore()).historyOf(this.#system.directory).sizes('/', countingMsMax)
+        (await this.#system.internals.files.store()).historyOf(this.#system.directory).sizes('/', countingMsMax)
       const sizes = await count().catch(recoverWith({ folders: [], isCut: false }, 'access-refused', 'right-missing'))
       this.#counted = { usedBytes, sizes }
     }

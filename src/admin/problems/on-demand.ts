@@ -7,7 +7,8 @@ import { duration } from '../units.ts'
 import { type Problem, problem } from './system-problem.ts'
 
 export async function overdueProblems(system: System, nowMs: number): Promise<Problem[]> {
-  const { member, workers } = system.internals
+  const { member } = system.internals
+  const { workers } = system.internals.work
   const workedOff = await readAllWorkedOff(member.engine, nowMs)
   if (![...workedOff.values()].some((atMs) => nowMs - atMs > overdueAfterMs)) return []
   const [demands] = await Promise.all([readDemand(member, nowMs), workers.start()])

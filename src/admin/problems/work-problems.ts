@@ -73,7 +73,8 @@ const flappingWindowMs = 900_000
 const flappingMs = 300_000
 
 export async function runProblems(system: System, nowMs: number, isDueOnly = false): Promise<Problem[]> {
-  const { member, runs } = system.internals
+  const { member } = system.internals
+  const { runs } = system.internals.work
   const [stuck, failed] = await Promise.all([
     stuckRuns(member.engine, nowMs, (row) => runs.problemOf(row, false), isDueOnly),
     failedRuns(member.engine),
@@ -109,7 +110,15 @@ export async function runProblems(system: System, nowMs: number, isDueOnly = fal
 }
 
 /** A retry cannot help a run whose work no member serves. */
-async function lacksWorker({ internals: { member, runs } }: System, key: string): Promise<boolean> {
+async function lacksWorker(
+  {
+    internals: {
+      member,
+      work: { runs },
+    },
+  }: System,
+  key: string,
+): Promise<boolean> {
   const [run] = await member.engine.runs.read([key])
   if (run === undefined || run.facts.state === 'stopped' || workNameOf(run.facts.module) === undefined) return false
   return (await runs.problemOfModule(run.facts.module)) !== undefined
@@ -173,7 +182,8 @@ export async function scheduleProblems(
   nowMs: number,
   isDueOnly = false,
 ): Promise<Found<ScheduleFacts>> {
-  const { member, runs } = system.internals
+  const { member } = system.internals
+  const { runs } = system.internals.work
   const problems: Problem[] = []
   const previews: Previews = new Map()
   const looks = (await rowsOf(system, scheduleTable)).map(async (row): Promise<ScheduleFacts[]> => {

@@ -51,7 +51,7 @@ export async function execAwayFrom(
 ): Promise<RemoteProgram> {
   if (failedOn.length === 0 || options.on !== undefined) return await system.exec(file, options)
   const hosts = failedOn.map((member) => system.members().find(({ id }) => id === member)?.host)
-  const executables = await system.internals.executables()
+  const executables = await system.internals.compute.executables()
   const wanted = await executables.portable(file, { ...options, capabilities: {} })
   const able = await executables.ableMembers(wanted, undefined, () => undefined)
   const [best] = able.toSorted((left, right) => hosts.lastIndexOf(left.host) - hosts.lastIndexOf(right.host))

@@ -35,7 +35,7 @@ export async function placeRecipe(system: System, recipe: Recipe, connection: Co
   const options = { ...given, arch: process.arch, stdin: '', signal: connection.signal }
   let program: RemoteProgram
   try {
-    program = await system.internals.startRecipe(build, options)
+    program = await system.internals.compute.startRecipe(build, options)
   } catch (error) {
     if (!isCardumenError(error, 'executable-unavailable')) throw error
     tellOnce('here', 'All hosts are passed over, so recipes run here.')

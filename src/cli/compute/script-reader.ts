@@ -16,7 +16,7 @@ export async function scriptReader(
   reviews: readonly HostReview[],
 ): Promise<ScriptReader> {
   const { homes, sharedPath } = reviews.find((review) => review.homes !== undefined) ?? {}
-  const { origin } = await (await system.internals.executables()).portable('/bin/sh', {
+  const { origin } = await (await system.internals.compute.executables()).portable('/bin/sh', {
     ...options,
     capabilities: system.environment,
   })

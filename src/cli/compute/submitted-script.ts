@@ -36,7 +36,7 @@ async function find(system: System, command: PortableExec, path: string): Promis
   const { folder, host, places, submitter } = command.origin
   const { workingFolder = '.', systemFolder } = command.options
   const local = resolve(workingFolder, path)
-  const ownHost = (await system.internals.executables()).ownHost
+  const ownHost = (await system.internals.compute.executables()).ownHost
   const isRelative = !path.startsWith('/')
   const stored = folder && (isRelative ? posix.join(folder.path, path) : systemPathOf(path, folder))
   // A mount has the latest changes before the system does.

@@ -24,7 +24,8 @@ export interface CheckedState extends AsyncDisposable {
 export async function openCheckedState(options: StandardOptions): Promise<CheckedState> {
   const system = await joinExisting({ ...options, command: 'work check' }).catch(recoverWith(undefined, 'state-older'))
   if (system === undefined) return await openEarlierState(options)
-  const { member, contents, bundles } = system.internals
+  const { member, contents } = system.internals
+  const { bundles } = system.internals.compute
   return {
     engine: member.engine,
     contents,

@@ -41,7 +41,8 @@ export async function list(system: System, { json }: MoveOptions): Promise<numbe
 }
 
 export async function move(system: System, source: string, target: string, options: MoveOptions): Promise<number> {
-  const { member, runs: client } = system.internals
+  const { member } = system.internals
+  const { runs: client } = system.internals.work
   const { engine } = member
   const dryRun = options.dryRun === true
   const from = await sourceOf(system, source)
@@ -105,7 +106,8 @@ export async function forget(system: System, source: string, { json }: MoveOptio
 
 /** The file may be gone. */
 async function sourceOf(system: System, given: string): Promise<string> {
-  const { member, versions } = system.internals
+  const { member } = system.internals
+  const { versions } = system.internals.work
   const known = await knownModules(member.engine)
   const candidates = [given, await versions.idOf(urlOf(given), false), `./${given}`, workModuleOf(given)]
   const found = candidates.find((each) => known.includes(each))
@@ -120,7 +122,8 @@ async function sourceOf(system: System, given: string): Promise<string> {
 }
 
 async function targetOf(system: System, given: string, isFinal: boolean): Promise<string> {
-  const { member, versions } = system.internals
+  const { member } = system.internals
+  const { versions } = system.internals.work
   const work = workNameOf(given)
   if (work !== undefined) {
     checkName(work)

@@ -77,7 +77,7 @@ export async function purge(options: PurgeOptions, filter: RunFilter, key: strin
 async function applyStagedStarts(engine: Engine, options: PurgeOptions): Promise<void> {
   if (((await engine.staging?.count()) ?? 0) === 0) return
   await using member = await joinUnlessFull(options)
-  await member?.internals.runs.committed.apply({ timeoutMs: Infinity })
+  await member?.internals.work.runs.committed.apply({ timeoutMs: Infinity })
 }
 
 /** Counts what would be purged, and lists it in a dry run. */

@@ -146,7 +146,10 @@ export const queuesCommand = defineCommand({
       }
       case 'cancel':
       case 'empty':
-        return await listCancelled(system.internals.queues.emptying(capability, { all: action === 'cancel' }), isJson)
+        return await listCancelled(
+          system.internals.work.queues.emptying(capability, { all: action === 'cancel' }),
+          isJson,
+        )
     }
   },
 })
@@ -181,7 +184,7 @@ async function follow(jobs: AsyncIterable<EndedJob>, isJson: boolean): Promise<v
 async function list(system: System, isJson: boolean): Promise<void> {
   const { internals } = system
   const { describeQueues } = await import('../../work/queues/inspect.ts')
-  const queues = await internals.queues.all()
+  const queues = await internals.work.queues.all()
   const rows: QueueDescription[] = []
   {
     using progress = new ProgressBar('Counting jobs', queues.length)

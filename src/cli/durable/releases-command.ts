@@ -20,7 +20,8 @@ export const releasesCommand = defineCommand({
   async run({ json, ...options }) {
     const { versionsInUse } = await import('../../work/runs/read/inspect.ts')
     await using system = await joinExisting(options)
-    const { member, workers } = system.internals
+    const { member } = system.internals
+    const { workers } = system.internals.work
     const versions = await versionsInUse(member.engine, workers, (count) => note(`${count} runs read…`))
     if (json === true) for (const version of versions) print(JSON.stringify(version))
     else if (versions.length === 0) note('No member has durable functions, and no run is unfinished.')

@@ -198,7 +198,7 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
   const { newKey, occurrence, force, include } = options
   const { onceUnless, unlessRefused } = await import('../../admin/run-starts.ts')
   const forking = { key: newKey, occurrence, force, once: onceUnless(include) }
-  const run = unlessRefused(key, await system.internals.runs.startAgain(key, step, forking))
+  const run = unlessRefused(key, await system.internals.work.runs.startAgain(key, step, forking))
   print(options.json === true ? JSON.stringify({ key: run.key, forkedFrom: key, isNew: run.isNew }) : run.key)
 }
 
@@ -206,7 +206,7 @@ async function fork(options: Options, key: string | undefined, step: string): Pr
 async function applyCommittedStarts({ internals }: System, options: Options): Promise<void> {
   const { mayMatch } = await import('../../work/runs/client.ts')
   const filter = filterOf(options)
-  for (const { key } of await internals.runs.committed.apply({ timeoutMs: Infinity }, (start) =>
+  for (const { key } of await internals.work.runs.committed.apply({ timeoutMs: Infinity }, (start) =>
     mayMatch(start, filter),
   ))
     note(`The start of ${shellWord(key)} has yet to take effect, so it is left out: repeat the command later.`)
@@ -214,7 +214,7 @@ async function applyCommittedStarts({ internals }: System, options: Options): Pr
 
 function finderOf({ runs, internals }: System, { stuck }: Options): Finder {
   if (!stuck) return runs
-  return { list: (filter) => internals.runs.listUnfinished(filter), search: (search) => runs.search(search) }
+  return { list: (filter) => internals.work.runs.listUnfinished(filter), search: (search) => runs.search(search) }
 }
 
 async function readWhileFull(options: Options, key: string | undefined): Promise<void> {
@@ -408,7 +408,9 @@ async function* pagesToRetry(
     const candidates = page.filter((run) => run.state === 'failed' || run.state === 'cancelled' || isStuck(run))
     const excluded = new Set<string>()
     for (const some of chunksOf(candidates, changesAtOnce)) {
-      const previews = await Promise.all(some.map(({ key }) => system.internals.runs.previewExclusion(key, unless)))
+      const previews = await Promise.all(
+        some.map(({ key }) => system.internals.work.runs.previewExclusion(key, unless)),
+      )
       for (const run of previews.filter((each) => each !== undefined)) {
         leftOut.push(run)
         excluded.add(run.key)

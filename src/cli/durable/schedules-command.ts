@@ -48,7 +48,15 @@ export const schedulesCommand = defineCommand({
 })
 
 /** A schedule goes on after its name was removed. It gets the name back here, so that it can still be stopped. */
-async function find({ internals: { resources, schedules: scheduleClient } }: System, path: string): Promise<Schedule> {
+async function find(
+  {
+    internals: {
+      resources,
+      work: { schedules: scheduleClient },
+    },
+  }: System,
+  path: string,
+): Promise<Schedule> {
   await resources.existing(path, ['schedule']).catch(async (error: unknown) => {
     if (!isCardumenError(error, 'name-unknown')) throw error
     for await (const listed of scheduleClient.list())
@@ -59,7 +67,7 @@ async function find({ internals: { resources, schedules: scheduleClient } }: Sys
 }
 
 async function list(system: System, { json }: Options): Promise<void> {
-  const all = await Array.fromAsync(system.internals.schedules.list())
+  const all = await Array.fromAsync(system.internals.work.schedules.list())
   printByPath(columns, all, { json, ifEmpty: 'There are no schedules.' })
 }
 

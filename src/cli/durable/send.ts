@@ -27,7 +27,7 @@ export const sendCommand = defineCommand({
     const value = await jsonOperand('The value', json, contentBytesMax)
     await using system = await joinExisting(options)
     const message = { name: given, value, key: options.messageKey, awaitsVerdict: true }
-    const { name, refusal, awaitedInstead } = await system.internals.runs.sendManually(key, message)
+    const { name, refusal, awaitedInstead } = await system.internals.work.runs.sendManually(key, message)
     if (refusal !== undefined)
       throw new CardumenError('input-refused', `The run has dropped the message. ${hiddenFields().inText(refusal)}`, {
         hint: 'The run goes on waiting, so send another value.',

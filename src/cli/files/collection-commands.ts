@@ -80,11 +80,11 @@ export async function runCollection(options: CollectCommandOptions): Promise<voi
     return print(json ? JSON.stringify({ graceMs: setGrace }) : `The time of grace is ${time(setGrace)}.`)
   }
   if (options.splitLinks === true) {
-    const split = await splitLinks(system.internals, await system.internals.fileStore())
+    const split = await splitLinks(system.internals, await system.internals.files.store())
     return print(json ? JSON.stringify({ split }) : `Replaced ${counted(split, 'hard link')} with copies.`)
   }
   if (options.flatten === true) {
-    const flattened = await flatten(system.internals, await system.internals.fileStore())
+    const flattened = await flatten(system.internals, await system.internals.files.store())
     return print(json ? JSON.stringify({ flattened }) : `Stored ${counted(flattened, 'file')} whole.`)
   }
   const { contents } = system.internals
@@ -198,7 +198,7 @@ const folderColumns: readonly Column<FolderSize>[] = [
 ]
 
 async function printFolders(system: System, path: string, isJson: boolean): Promise<void> {
-  const { folders } = await (await system.internals.fileStore()).historyOf(system.directory).sizes(path)
+  const { folders } = await (await system.internals.files.store()).historyOf(system.directory).sizes(path)
   if (isJson) return print(JSON.stringify({ folders }))
   if (folders.length === 0) return note('No file takes space there.')
   print(tableOf(folderColumns, folders.slice(0, foldersShownMax)))

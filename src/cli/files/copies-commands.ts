@@ -180,7 +180,7 @@ async function* filesAt(
   path: string,
   { isPattern: isMatch, unreached }: Sources,
 ): AsyncGenerator<NamedFile> {
-  const store = await system.internals.fileStore()
+  const store = await system.internals.files.store()
   const { records } = store
   const files = system.files.withoutHashing()
   const top = await files.stat(path).catch((error: unknown) => {

@@ -100,7 +100,7 @@ async function logOnlyCopies(system: System, sizes: ReadonlyMap<string, number>)
   const signal = AbortSignal.timeout(reportTimeoutMs)
   const paths: string[] = []
   try {
-    const store = await system.internals.fileStore()
+    const store = await system.internals.files.store()
     for await (const stat of system.files.withoutHashing().walk('/', { signal })) {
       const contents = stat.kind === 'file' ? await store.contentsOf(stat) : []
       if (contents.some(({ digest }) => sizes.has(digest))) paths.push(`/${stat.path}`)

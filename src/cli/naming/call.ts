@@ -59,7 +59,8 @@ export const callCommand = defineCommand({
       const durable = await durableServiceOf(system, found, operation, callOptions)
       if (durable === undefined && key !== undefined) throw usageError('--key is only for durable objects.')
       if (durable !== undefined && stream) throw usageError('A durable object has no streams; leave out --stream.')
-      const client = durable === undefined ? system.open(service, found) : system.internals.objects.open(durable, found)
+      const client =
+        durable === undefined ? system.open(service, found) : system.internals.work.objects.open(durable, found)
       // No schemas are known here, so the client's type does not describe the argument and the result.
       const answer: unknown = client[operation]?.(input as never, { ...callOptions, ...(key !== undefined && { key }) })
       if (stream)

@@ -212,7 +212,7 @@ async function remove(system: System, path: string, options: RmOptions, isPatter
 /** False for a name that is missing or hidden, which the removal itself reports. */
 async function isOwnFolder(system: System, rowPath: string): Promise<boolean> {
   const found = await system.directory.lookup(rowPath).catch(recoverWith(undefined, 'name-unknown', 'access-refused'))
-  return found !== undefined && (await (await system.internals.fileStore()).isOwnFolder(found.capability))
+  return found !== undefined && (await (await system.internals.files.store()).isOwnFolder(found.capability))
 }
 
 export const mvCommand = defineCommand({

@@ -117,7 +117,7 @@ export async function detach(
   const after = await pin(system, wanted)
   // The time of a wait does not count for the limit.
   const deadlineMs = (items ?? needs ?? after) === undefined ? timeoutMs : undefined
-  const executables = await system.internals.executables()
+  const executables = await system.internals.compute.executables()
   const { open: env, secret } = divided(executables.variablesWith(rest.env, rest.slurm))
   const options = { ...rest, env, ...(deadlineMs === undefined && { timeoutMs }), capabilities: system.environment }
   const parts = (gang?.parts ?? []).map(async (part) => {
@@ -232,7 +232,7 @@ export async function submitHold(
     env: env?.['PATH'] === undefined ? {} : { PATH: env['PATH'] },
     capabilities: system.environment,
   }
-  const portable = await (await system.internals.executables()).portable(file, stored)
+  const portable = await (await system.internals.compute.executables()).portable(file, stored)
   const program: Program = {
     ...portable,
     needs,
@@ -281,7 +281,7 @@ export async function resubmit(
   const kept = await submittedOf(member.engine, limited)
   // From another host, a local script cannot be read. The program then runs the file that its own host has.
   const { host, folder } = limited.origin
-  const isReachable = folder !== undefined || host === (await system.internals.executables()).ownHost
+  const isReachable = folder !== undefined || host === (await system.internals.compute.executables()).ownHost
   const { program, scripts } = await withScripts(limited, readScript, isReachable ? kept?.scripts : {})
   if ((limits.cores ?? limits.memoryMegabytesMax) !== undefined)
     await checkSubmission(system, program, { on: (input[1] as Pick<Sweep, 'on'>).on, after })
@@ -289,7 +289,7 @@ export async function resubmit(
     program.variables !== undefined && (kept === undefined || isPastKeeping(run.endedAtMs, member.clock.wallMs()))
   if (isErased) onErased?.()
   const variables = isErased
-    ? divided((await system.internals.executables()).variablesWith({}, ended.program.options.slurm)).secret
+    ? divided((await system.internals.compute.executables()).variablesWith({}, ended.program.options.slurm)).secret
     : (kept?.variables ?? {})
   await submitStored(system, { key, program, variables, scripts, replaced: ended.program }, async (stored) => {
     if (sweep === undefined) {

@@ -38,7 +38,8 @@ async function place(context: ProgramContext, program: Program, plan: Plan): Pro
   // A pause lets a running program finish, so a script can pause and then await it. That includes its immediate retries.
   if (plan.isRetry !== true || plan.waitReason !== undefined) await untilResumed(context, plan)
   const { system, key, run, log } = context
-  const { member, queues } = system.internals
+  const { member } = system.internals
+  const { queues } = system.internals.work
   const warn = plan.waitReason === undefined ? (reason: string): void => log.remark('warn', reason) : undefined
   if (program.needs === undefined) {
     const able = await preferring(plan, (where) => ableDaemons(system, program, where), warn)

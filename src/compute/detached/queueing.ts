@@ -41,7 +41,8 @@ async function looksForRoom({ runs }: Engine, { queue, group }: NonNullable<Stat
 
 /** The reason to wait, if the pool's queue is paused. */
 export async function queuePauseOf(system: System, id?: string): Promise<string | undefined> {
-  const { member, queues } = system.internals
+  const { member } = system.internals
+  const { queues } = system.internals.work
   const queue = id ?? (await queues.existingIdOf(queuePath))
   const [settings] = queue === undefined ? [] : await member.engine.runs.queues([queue])
   if (settings?.pausedUntilMs === undefined) return undefined

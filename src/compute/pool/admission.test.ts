@@ -27,7 +27,7 @@ interface Stage {
 async function stageOf(system: System): Promise<Stage> {
   const { address, clock, engine } = system.internals.member
   // Otherwise the first request would set up the queue, and the others would not meet it.
-  await engine.runs.changeQueue(await system.internals.queues.idOf(queuePath), {
+  await engine.runs.changeQueue(await system.internals.work.queues.idOf(queuePath), {
     kind: 'limit',
     limits: { perGroup: 1 },
   })
@@ -40,7 +40,7 @@ async function stageOf(system: System): Promise<Stage> {
     capacities: new Map([['h1', capacity]]),
   }
   // The requests of one member share a commit, so a race needs what looks like another member.
-  const other = { internals: { member: { address, clock, engine }, queues: system.internals.queues } } as System
+  const other = { internals: { member: { address, clock, engine }, work: system.internals.work } } as System
   const answers: boolean[] = []
   const work = defineWork('programs', {
     async hold(timesMs: number[]) {
@@ -128,7 +128,7 @@ describe('a waiting request', () => {
         if (surveys++ === 0) throw new CardumenError('engine-failed', 'The connection broke.')
         throw new CardumenError('executable-unavailable', 'No host has it.')
       }
-      const internals = { member: system.internals.member, executables }
+      const internals = { member: system.internals.member, compute: { executables } }
       const context = { system: { internals }, signal: signalSource().signal } as unknown as StepContext
       const request = { id: 'a', run: { key: 'a', startedAtMs: 0 }, user: 'ana', group: 'ana' }
       assert.equal(await awaitRoom(context, {} as PoolProgram, {}, request, 'a/admit'), 'No host has it.')

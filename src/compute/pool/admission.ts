@@ -96,7 +96,8 @@ export function reserveAtOnce(system: System, request: Request, found: Survey): 
  * each item of a sweep would queue only because the one before it has.
  */
 async function readEntrance(system: System): Promise<{ readonly ledger: Ledger; readonly isOpen: boolean }> {
-  const { member, queues } = system.internals
+  const { member } = system.internals
+  const { queues } = system.internals.work
   const { engine, clock } = member
   const queue = await queues.idOf(queuePath)
   for (let looks = 0; ; looks++) {
@@ -221,7 +222,8 @@ async function decide(
 }
 
 async function hasNextJob(system: System, { group }: Request): Promise<boolean> {
-  const { member, queues } = system.internals
+  const { member } = system.internals
+  const { queues } = system.internals.work
   const queue = await queues.idOf(queuePath)
   return (await member.engine.runs.count({ queue, group, states: ['ready'] }, ['state'], 1)).length > 0
 }

@@ -38,7 +38,7 @@ export async function ableDaemons(
     if (!supervisors.includes(address)) return `${memberOf(address)} takes no detached programs`
     return refusals?.[address]
   }
-  return await (await system.internals.executables()).ableMembers(program, on, obstacleOf, onUnable)
+  return await (await system.internals.compute.executables()).ableMembers(program, on, obstacleOf, onUnable)
 }
 
 /** A slow host is left out, unless the program does not fit without it. @throws CardumenError like `ableDaemons`. */

@@ -79,7 +79,7 @@ export interface ProgramOptions {
   readonly faultsTo?: string | Capability | null
   /** If false, it runs only on hosts that have this version of the module. Default true. */
   readonly sendCode?: boolean
-  /** @internal Runs exactly this version, from `system.internals.bundles.store`. */
+  /** @internal Runs exactly this version, from `system.internals.compute.bundles.store`. */
   readonly bundle?: BundleReference
   /** @internal The process does not load its module until it is resumed. */
   readonly startsSuspended?: boolean

@@ -71,7 +71,7 @@ export interface Charts<Name extends string = LineName> {
 
 export function chartsOperations({ system, signal: closing }: ConsoleContext) {
   const { engine, clock } = system.internals.member
-  sampleWithoutWorkers(system.internals.member, system.internals.workers, closing).catch((error: unknown) =>
+  sampleWithoutWorkers(system.internals.member, system.internals.work.workers, closing).catch((error: unknown) =>
     process.emitWarning(`The console stopped sampling: ${safeText(messageOf(error))}`, { type: 'CardumenWarning' }),
   )
   const input = objectOf({ range: oneOf(...(Object.keys(rangesMs) as Range[])), member: optional(text(keyBytesMax)) })

@@ -131,7 +131,7 @@ async function surveyCopies(system: System, files: Files, given: string, options
   if (stat.kind !== 'file' || stat.digest === undefined)
     throw new CardumenError('wrong-kind', `${markedPath(lastName(given))} is not a file that this system stores.`)
   const { copies: wanted } = stat
-  const contents = await (await system.internals.fileStore()).contentsOf(stat)
+  const contents = await (await system.internals.files.store()).contentsOf(stat)
   const locations: Location<Copies['hosts'][number]>[] = []
   const report = await repair(system.internals, [contents.map((content) => ({ ...content, copies: wanted }))], {
     ...options,

@@ -29,7 +29,8 @@ const jobStates = ['ready', 'held', 'running', 'waiting', 'failed'] as const
 
 /** If a queue has more jobs than the survey counts, this asks a worker for the full counts. */
 export async function readSystemFacts(system: System, surveyor: Surveyor): Promise<SystemFacts> {
-  const { member, queues: all } = system.internals
+  const { member } = system.internals
+  const { queues: all } = system.internals.work
   const inTime = async <Result>(work: Promise<Result>): Promise<Result | undefined> =>
     (await settlesWithin(member.clock, countMsMax, work))
       ? await work.catch(reportAs(member, 'count runs for the metrics', anyOutage))

@@ -20,7 +20,9 @@ const absences = ['name-unknown', 'name-invalid', 'wrong-kind', 'not-a-directory
 const path = text(4_096)
 
 export function servicesOperations({ system, capability }: ConsoleContext) {
-  const { member, resources, bundles, workers } = system.internals
+  const { member, resources } = system.internals
+  const { bundles } = system.internals.compute
+  const { workers } = system.internals.work
   const directory = system.openDirectory(capability)
   const services = new ServiceClient({
     member,

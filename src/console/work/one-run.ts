@@ -55,7 +55,8 @@ const valueInput = objectOf({
 
 /** Each resolves to null if there is no such run. */
 export function oneRunOperations({ system }: ConsoleContext) {
-  const { member, runs, contents } = system.internals
+  const { member, contents } = system.internals
+  const { runs } = system.internals.work
   const timelines = new Timelines(member.engine)
   // The handle checks the key.
   const about = async <Result>(key: string, read: (run: RunHandle) => Promise<Result>): Promise<Result | null> =>

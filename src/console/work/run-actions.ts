@@ -62,15 +62,18 @@ export function actorOf(
     throw new CardumenError('input-refused', `Give the name of the ${action === 'send' ? 'message' : 'step'}.`)
   if (action === 'fork')
     return async (key) => {
-      const cancelled = await internals.runs.previewExclusion(key, many?.includes('cancelled') ? ['cancelled'] : [])
+      const cancelled = await internals.work.runs.previewExclusion(
+        key,
+        many?.includes('cancelled') ? ['cancelled'] : [],
+      )
       const once = onceUnless(given.include, wasFailed(key))
-      const answer = cancelled ?? (await internals.runs.startAgain(key, name, { occurrence, force, once }))
+      const answer = cancelled ?? (await internals.work.runs.startAgain(key, name, { occurrence, force, once }))
       return 'reason' in answer ? answer : answer.key
     }
   const value = valueOf(json)
   const isForOne = many === undefined
   return (key) =>
-    internals.runs
+    internals.work.runs
       .sendManually(key, { name, value, awaitsVerdict: isForOne })
       .then(
         ({ refusal }) => refusal === undefined || ({ reason: 'malformed', detail: problemText(refusal) } as const),
@@ -112,7 +115,7 @@ export function takesDescendants({ action, descendants }: RunAction): boolean {
  * descendants that would be left behind, so a run stays until all of those can go with it.
  */
 async function deleteRun(
-  { member, runs }: System['internals'],
+  { member, work: { runs } }: System['internals'],
   text: string,
   waivesUndos: boolean,
 ): Promise<ChangeAnswer> {

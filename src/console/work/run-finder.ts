@@ -85,7 +85,7 @@ export class RunFinder {
       const { summary, situation } = run
       const id = situation === undefined ? '' : `${situation.id} ${isLongDue(situation.state, nowMs)}`
       if (situation !== undefined && !problems.has(id))
-        problems.set(id, await this.#context.system.internals.runs.problemOf(situation))
+        problems.set(id, await this.#context.system.internals.work.runs.problemOf(situation))
       all.set(summary.key, { problem: problems.get(id), ...run })
     }
     passProblemsUp(all, await awaitersOfUnreadable(this.#context.system.internals.member.engine, all))

@@ -8,7 +8,7 @@ import { problemText } from './value-text.ts'
 
 export function scheduleOperations({ system }: ConsoleContext, resources: ResourceFinder) {
   const describe = async (row: Named & ScheduleRow) => {
-    const schedule = await system.internals.schedules.describe(row)
+    const schedule = await system.internals.work.schedules.describe(row)
     return { ...schedule, id: row.id, problem: problemText(schedule.problem) }
   }
   return {

@@ -228,7 +228,7 @@ export class SharedMemory implements Segments {
       checkOptions(options)
       const { system } = this.#parts
       const internals = await system.memberships.gate.call(options, () => Promise.resolve(system.internals))
-      const memory = internals.member === this.#parts.member ? this : await internals.memory.get()
+      const memory = internals.member === this.#parts.member ? this : await internals.files.memory.get()
       await memory.#check(capability, use, options)
       return memory.pager
     }
@@ -293,7 +293,7 @@ async function sourceOf(system: System, stat: FileStat): Promise<Source> {
     throw new CardumenError('wrong-kind', 'A file of another server can change, so it cannot be mapped.', {
       hint: 'Copy it into the system with files.copy.',
     })
-  const { records } = await system.internals.fileStore()
+  const { records } = await system.internals.files.store()
   const { digest, sizeBytes, layers } = (await records.open(stat.capability, 'read')).record
   return { kind: 'file', digest, sizeBytes, layers }
 }

@@ -59,7 +59,7 @@ export class Commits {
 
   /** Stops at a folder of another server, and at a second version for the same file. */
   async #firstTogether(drafts: readonly Draft[]): Promise<readonly Draft[]> {
-    const store = await this.#system.internals.fileStore()
+    const store = await this.#system.internals.files.store()
     const rows = new Set<string>()
     for (const { folder, latest } of drafts) {
       const row = `${folder.id}/${latest.links?.[0] ?? latest.name}`
@@ -70,7 +70,7 @@ export class Commits {
   }
 
   async #replaceAll(drafts: readonly Draft[], check: () => void): Promise<FileStat[] | 'in-doubt'> {
-    const store = await this.#system.internals.fileStore()
+    const store = await this.#system.internals.files.store()
     const uploads: Uploaded[] = []
     try {
       for (const chunk of chunksOf(drafts, filesAtOnce))

@@ -202,7 +202,8 @@ export class Locks {
 
   /** Waits for units. Returns undefined on a deadlock: an earlier request waits for a unit that this mount holds. */
   async #queueFor(table: Table, count: number, signal: Signal): Promise<Hold | undefined> {
-    const { member, waiting } = this.#system.internals
+    const { member } = this.#system.internals
+    const { waiting } = this.#system.internals.coordination
     using deadlock = linkedSignal(signal)
     const stopObserving = waiting.observe(table.id, (tickets) => {
       const first = tickets.find(({ isHolding, isTry, count: wanted }) => !isHolding && !isTry && wanted > 1)
@@ -223,7 +224,7 @@ export class Locks {
     count: number,
     limit: { timeoutMs: number } | { signal: Signal },
   ): Promise<Hold | undefined> {
-    const { waiting } = this.#system.internals
+    const { waiting } = this.#system.internals.coordination
     waiting.proxies.add(this)
     const name = { id: table.id, path: table.path, kind: 'semaphore', units: allUnits } as const
     const startedMs = this.#system.clock.now()

@@ -48,7 +48,7 @@ it('an unchanged tree costs no request, and one recheck after a pause', (context
     }
     // It must not make each other file cost a request.
     const { capability } = await system.files.create('revoked')
-    await (await system.internals.fileStore()).ensureServed(capability)
+    await (await system.internals.files.store()).ensureServed(capability)
     await system.open(Standard, capability).revoke({})
     const tree = await treeOf(b, '/top')
     assert.deepEqual(await treeOf(a, '/top'), tree)

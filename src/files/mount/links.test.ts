@@ -243,7 +243,7 @@ it('hard links can be split for a release that cannot read them', () =>
     const formats = async () =>
       (await member.engine.list('row/')).entries.map(({ value }) => (decode(value) as number[])[0])
     assert.deepEqual(await formats(), [2, 2, 2])
-    assert.equal(await splitLinks(system.internals, await system.internals.fileStore()), 2)
+    assert.equal(await splitLinks(system.internals, await system.internals.files.store()), 2)
     assert.deepEqual(await formats(), [1, 1, 1])
     await write(b, '/a', ' two', 'a')
     for (const path of ['/b', '/c']) {

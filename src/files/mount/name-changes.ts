@@ -65,7 +65,7 @@ export class NameChanges {
 
   async #isApplied({ what, folder, name }: Effect, before: number, failure: CardumenError): Promise<boolean> {
     const { internals } = this.#system
-    if (!(await (await internals.fileStore()).isOwnFolder(folder.stored.capability))) {
+    if (!(await (await internals.files.store()).isOwnFolder(folder.stored.capability))) {
       if (failure.executed === 'no') return false
       throw new Error(`The server of its folder may or may not have changed ${name}. ${failure.message}`)
     }

@@ -76,7 +76,7 @@ export class StoredFolder {
   /** @throws CardumenError `name-clash`. */
   async put(name: string, source: FileSource, options: SeenPutOptions): Promise<SeenFile> {
     // It must not wait for a rejoin, since the caller has just checked its locks.
-    const store = await this.#system.internals.fileStore()
+    const store = await this.#system.internals.files.store()
     if (await store.isOwnFolder(this.capability))
       return (await this.times.learnFrom(() => store.seen.put(this.capability, name, source, options))).file
     const { touchedMsMin: _, isPlaceholder: __, ...known } = options
@@ -171,7 +171,7 @@ export class StoredFolder {
 
 /** Waits while the member joins again, as `system.files` does. */
 export function currentStore(system: System): Promise<FileStore> {
-  return system.memberships.gate.call(undefined, () => system.internals.fileStore())
+  return system.memberships.gate.call(undefined, () => system.internals.files.store())
 }
 
 /** A file of another server has only one time. */

@@ -246,7 +246,7 @@ describe('writers of one row', () => {
   for (const fate of ['not carried out', 'carried out', 'carried out and replaced'] as const)
     it(`look at the row if the answer is lost to a change that was ${fate}`, () =>
       play(async ({ files, others, system }) => {
-        const store = await system.internals.fileStore()
+        const store = await system.internals.files.store()
         const directoryAt = store.directoryAt.bind(store)
         store.directoryAt = (capability): Directory => {
           const directory = directoryAt(capability)

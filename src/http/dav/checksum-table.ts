@@ -92,7 +92,7 @@ export class ChecksumTable {
 
   /** A request's files do not hash, so that a listing reads none of them. */
   async sha256Of(file: FileStat, signal: AbortSignal): Promise<string | undefined> {
-    return (await (await this.#system.internals.fileStore()).hashed(file, signal)).digest
+    return (await (await this.#system.internals.files.store()).hashed(file, signal)).digest
   }
 
   sweep(): Promise<void> {

@@ -60,7 +60,7 @@ class DeploymentsRun extends SystemRun {
   protected override async program(system: System): Promise<void> {
     const release = this.#wanted.get(system.name) ?? 0
     this.#running.set(system.name, release)
-    system.internals.versions.release = String(release)
+    system.internals.work.versions.release = String(release)
     const { tick } = system.import<Shop>(url)
     await persistently(system, () => system.offerRun({ threads: 1 }))
     await persistently(system, () => system.schedule('/schedules/tick', '*/2 * * * * *', tick, { missed: 'none' }))
@@ -184,8 +184,14 @@ class DeploymentsRun extends SystemRun {
   async #expectNoOldBundles(): Promise<void> {
     const { world } = this
     await world.sleep(2 * settleMs)
-    const versions = await world.on('m1', ({ internals: { member, workers } }) =>
-      versionsInUse(member.engine, workers, () => undefined),
+    const versions = await world.on(
+      'm1',
+      ({
+        internals: {
+          member,
+          work: { workers },
+        },
+      }) => versionsInUse(member.engine, workers, () => undefined),
     )
     for (const { version, hasBundle, members, needed } of versions)
       world.expect(!hasBundle || members.length + needed > 0, 'bundle-collected', `release ${version} is still stored`)

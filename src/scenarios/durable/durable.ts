@@ -94,7 +94,7 @@ class DurableRun extends SystemRun {
   /** Notifies this worker of all open runs, whatever their state. That must be harmless. */
   async #notifyOfAll(system: System): Promise<void> {
     while (this.world.nowMs < this.world.durationMs) {
-      for (const run of this.#open.keys()) system.internals.durableServer.table.onNotified(run)
+      for (const run of this.#open.keys()) system.internals.work.durableServer.table.onNotified(run)
       await system.sleep(system.random.below(2_000))
     }
   }

@@ -110,7 +110,7 @@ export class Fleet {
     }
     this.#workers.push(worker)
     await world.on(name, (system) => {
-      system.internals.versions.release = String(release)
+      system.internals.work.versions.release = String(release)
       const work = defineWork('fleet', { work: (job: Job) => this.#execute(system, worker, job) })
       return system.serve(work, { concurrency: worker.slots, queues: only && [pathOf(only)] })
     })

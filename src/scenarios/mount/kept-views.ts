@@ -116,7 +116,7 @@ export class KeptViews implements Workload {
 
 async function objectAt(system: System, path: string) {
   const { capability } = await system.files.stat(path)
-  await (await system.internals.fileStore()).ensureServed(capability)
+  await (await system.internals.files.store()).ensureServed(capability)
   return system.open(Standard, capability)
 }
 

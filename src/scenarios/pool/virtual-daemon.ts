@@ -185,7 +185,7 @@ export class VirtualDaemon {
     for (const options of [{ isAuxiliary: true, onClosing }, named])
       await persistently(system, () => member.serve(SupervisorService, handlers, options))
     await persistently(system, () => system.offerRun({ threads: 1 }))
-    await persistently(system, () => system.internals.serveWork(programs, undefined, workName))
+    await persistently(system, () => system.internals.work.serve(programs, undefined, workName))
   }
 
   #poll(request: PollRequest): Promise<Report> {

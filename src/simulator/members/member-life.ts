@@ -16,7 +16,9 @@ import { Executables } from '../../compute/programs/exec.ts'
 import { FileStore } from '../../files/storage/client.ts'
 import { SharedMemory } from '../../files/memory/client.ts'
 import { System } from '../../system/system.ts'
-import { Wiring } from '../../system/wiring.ts'
+import { Parts } from '../../system/parts.ts'
+import type { PreloadedCode } from '../../system/system-environment.ts'
+import { RunServer } from '../../compute/server.ts'
 import { CallRelay } from '../../compute/user-processes/server.ts'
 import { runTogether } from '../../compute/together/client.ts'
 import { Groups } from '../../coordination/groups/client.ts'
@@ -35,6 +37,21 @@ import { VirtualCrypto, type VirtualKeys } from './virtual-crypto.ts'
 import type { VirtualNetwork } from './virtual-network.ts'
 import { type ProcessTimeline, VirtualClock, VirtualProcess } from './virtual-process.ts'
 import type { Life, ProductScenarioOptions } from './world.ts'
+
+const preloaded: PreloadedCode = {
+  sharedStoreCode: { SharedStore, collectObjects },
+  Groups,
+  TupleSpaces,
+  serveWork,
+  Cron,
+  FileStore,
+  SharedMemory,
+  RunServer,
+  Executables,
+  ServiceClient,
+  CallRelay,
+  runTogether,
+}
 
 export interface MemberWorldOptions
   extends Pick<
@@ -201,22 +218,13 @@ export class MemberLife {
           ...given,
           rejoining,
           stateFolder: `simulated:${this.name}`,
-          Wiring,
+          Parts,
           contentFiles: virtualContentFiles(this.#world.contentsOf(this.name), this.#disk, this.#later, clock),
           cacheFiles: virtualContentFiles(this.#world.contentsOf(this.name, 'cache'), this.#disk, this.#later, clock),
           workers,
           processes,
-          Cron,
-          TupleSpaces,
-          CallRelay,
-          runTogether,
-          Groups,
-          FileStore,
-          Executables,
-          sharedStoreCode: { SharedStore, collectObjects },
-          SharedMemory,
-          ServiceClient,
-          serveWork,
+          preloaded,
+          isSimulated: true,
           threadsDefault: threadsOfMember,
           freeMegabytes: () => freeMegabytes,
           processStatus: () => ({

@@ -44,7 +44,7 @@ interface Parts {
   readonly member: Member
   readonly resources: Resources
   readonly contents: Contents
-  readonly objects: Objects
+  readonly work: { readonly objects: Objects }
 }
 
 type ListedObject = Pick<ObjectRow, 'path' | 'service' | 'version' | 'state' | 'alarms' | 'migration'> & {
@@ -133,20 +133,22 @@ export async function describeObject(
 export async function skipCalls(parts: Parts, target: ResourceTarget): Promise<readonly string[]> {
   const { id, service, path } = await existing(parts, target, { rights: rights.modify, operation: 'skip' })
   if ((await readClaim(parts.member.engine, id)) === undefined) return []
-  return await parts.objects.ownersOf(service).ask(id, `Skipping in ${path}`, {}, (owner, each) => owner.skip(id, each))
+  return await parts.work.objects
+    .ownersOf(service)
+    .ask(id, `Skipping in ${path}`, {}, (owner, each) => owner.skip(id, each))
 }
 
 /** Resolves to false if nothing of the object was set aside. */
 export async function retryObject(parts: Parts, target: ResourceTarget): Promise<boolean> {
   const { id } = await existing(parts, target, { rights: rights.modify, operation: 'retry' })
-  const before = await parts.objects.retryCrashed(id)
+  const before = await parts.work.objects.retryCrashed(id)
   return before !== undefined && crashProblemOf(before) !== undefined
 }
 
 /** The object's service as its owner has it, without schemas. */
 export async function serviceOf(parts: Parts, target: ResourceTarget, options: CallOptions): Promise<Service> {
   const { id, service } = await existing(parts, target)
-  const owners = parts.objects.ownersOf(service)
+  const owners = parts.work.objects.ownersOf(service)
   const operations = await owners.ask(id, service, options, (owner, each) => owner.operations(undefined, each))
   return defineService(service, operations)
 }
@@ -164,7 +166,7 @@ async function existing(
   return { id, ...row }
 }
 
-async function summaryOf({ member, objects }: Parts, row: ListedObject): Promise<ObjectSummary> {
+async function summaryOf({ member, work: { objects } }: Parts, row: ListedObject): Promise<ObjectSummary> {
   const { id, path, service, version, alarms } = row
   const claim = row.flaw === undefined ? await readClaim(member.engine, id) : undefined
   const answer =

@@ -145,7 +145,8 @@ describe('a new object', () => {
   it('is not brought back by a first call that arrives after its destruction', () =>
     play((world) =>
       world.on('m1', async (system) => {
-        const { resources, objects } = system.internals
+        const { resources } = system.internals
+        const { objects } = system.internals.work
         const { id, object, path, capability, rights } = await resources.open('/counters/a', 'object', 'modify')
         await system.standard(capability).destroy()
         const request = [id, object, 'get', encode(undefined), null, rights, path] as const

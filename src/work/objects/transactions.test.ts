@@ -240,7 +240,8 @@ describe('a transaction', () => {
     play(async (system) => {
       const stopper = new AbortController()
       const { id } = await system.internals.resources.open('/a', 'object', 'read')
-      const skip = () => system.internals.objects.ownersOf(Purse.name).ask(id, 'skip', {}, (owner) => owner.skip(id))
+      const skip = () =>
+        system.internals.work.objects.ownersOf(Purse.name).ask(id, 'skip', {}, (owner) => owner.skip(id))
       const stops: (() => unknown)[] = [skip, () => stopper.abort()]
       for (const stop of stops) {
         const stopped = system.transaction((tx) => move(tx).then(stop), { signal: stopper.signal })

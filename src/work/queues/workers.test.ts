@@ -91,7 +91,8 @@ describe('an empty queue', notQuick, () => {
 
   it('is sampled, and found after its destruction, behind queues of many pages', slow, () =>
     play(async ({ world, system, begun, serve, add }) => {
-      const { member, queues } = system.internals
+      const { member } = system.internals
+      const { queues } = system.internals.work
       await serve('m1')
       const job = await add('bad')
       await assert.rejects(job.result())

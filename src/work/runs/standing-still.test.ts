@@ -410,7 +410,7 @@ describe('a row that cannot be read', () => {
       await (await start('echo', 0, { queue: system.queue(queue, { concurrency: 1 }) })).result()
       const [registered] = (await engine.list('queues/')).entries
       await spoil(engine, registered?.key ?? '')
-      const [[, listed] = []] = await system.internals.queues.byPath()
+      const [[, listed] = []] = await system.internals.work.queues.byPath()
       assert.match((await listed?.describe())?.path ?? '', /unreadable row queues\//)
       for (const { key } of (await engine.list(prefixes.queue)).entries) await spoil(engine, key, laterRow)
       assert.match((await listed?.describe())?.problem ?? '', /until its limits are declared again/)

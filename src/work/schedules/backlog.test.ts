@@ -147,7 +147,7 @@ describe('the queue of a schedule', () => {
   play('is missed if it was destroyed without its schedule', async ({ system, declare }) => {
     const schedule = await declare(0, undefined, { queue: '/queues/sync' })
     await schedule.pause()
-    await system.internals.queues.remove((await system.internals.resources.existing('/queues/sync', ['queue'])).id)
+    await system.internals.work.queues.remove((await system.internals.resources.existing('/queues/sync', ['queue'])).id)
     assert.match((await schedule.describe()).problem ?? '', /queue of the schedule was destroyed/)
   })
 })

@@ -183,7 +183,7 @@ describe('a schedule', () => {
     const { engine } = system.internals.member
     await declare('1 * * * * *')
     for (const { key } of (await engine.list(schedulePrefix)).entries) await engine.put(key, new Uint8Array([193]))
-    assert.match((await Array.fromAsync(system.internals.schedules.list()))[0]?.problem ?? '', /damaged/)
+    assert.match((await Array.fromAsync(system.internals.work.schedules.list()))[0]?.problem ?? '', /damaged/)
     await declare(everySecond)
     assert.deepEqual(await until(2), [1, 2])
     assert.equal(await rowsOf(system), 2)

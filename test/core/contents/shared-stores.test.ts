@@ -81,7 +81,7 @@ function behavesAsSharedStore(newPlace: () => Place): void {
       await begin(system, machine)
       await system.files.put('/file', { file })
       await system.files.put('/empty', '')
-      return await system.internals.bundles.store(module, 'holder')
+      return await system.internals.compute.bundles.store(module, 'holder')
     })()
     assert.equal(existsSync(joinPath(machine.stateFolder, 'contents')), false)
     rmSync(options.engine === undefined ? joinPath(machine.stateFolder, 'bundles') : machine.home, {
@@ -93,7 +93,7 @@ function behavesAsSharedStore(newPlace: () => Place): void {
     await using system = await join({ ...rest, home: machine.home })
     await system.offerRun({ threads: 1 })
     await finish(system)
-    ;(await system.internals.bundles.open(bundle))?.close()
+    ;(await system.internals.compute.bundles.open(bundle))?.close()
     assertSame(await buffer(system.files.stream('/file')), bytes)
     assert.equal((await system.files.read('/empty')).length, 0)
     for (const [offset, sizeBytes] of [

@@ -9,7 +9,7 @@ import type { Engine, Lease } from '../../../src/platform/engine.ts'
 import { openSqliteEngine } from '../../../src/engines/sqlite/sqlite-engine.ts'
 import { hostClock } from '../../../src/os/host-clock.ts'
 import { ContentFolder } from '../../../src/core/node/platform/content-folder.ts'
-import { Wiring } from '../../../src/system/wiring.ts'
+import { Parts } from '../../../src/system/parts.ts'
 import { hostCrypto } from '../../../src/core/node/platform/host-crypto.ts'
 import { childProcesses } from '../../../src/compute/node/programs/child-processes.ts'
 import { openSocketFolder } from '../../../src/os/socket-folder.ts'
@@ -88,7 +88,8 @@ describe('a member that was expelled', () => {
     const system = await System.start(member, {
       ...{ stateFolder: folder, workers: workerThreads, processes: childProcesses, threadsDefault: 1 },
       ...{ freeMegabytes: () => 1_000, warn: assert.fail },
-      Wiring,
+      Parts,
+      isSimulated: true,
       contentFiles: new ContentFolder(folder, engine.systemId),
       processStatus: () => ({ pid: process.pid, upMs: 0, residentBytes: 0, cpuMs: 0, nodeVersion: '' }),
     })

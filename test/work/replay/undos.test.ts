@@ -29,7 +29,7 @@ function play(first: Main, direct: (run: RunHandle, deploy: Deploy) => Promise<v
       world.on('m3', async (system) => {
         const serve = (name: string, main: Main, release: string) =>
           world.on(name, (own) => {
-            own.internals.versions.release = release
+            own.internals.work.versions.release = release
             return own.serve(workOf(main))
           })
         await serve('m1', first, '1')

@@ -49,7 +49,7 @@ export async function serve(
   const make = compileFunction(`${sourceOf(saga.program, release.edit)}\nreturn work`, Object.keys(scope))
   const functions = Reflect.apply(make, undefined, Object.values(scope)) as Functions
   if (saga.actions?.some(({ kind }) => kind === 'deploy' || kind === 'canary') === true)
-    system.internals.versions.release = String(release.number)
+    system.internals.work.versions.release = String(release.number)
   const work = defineWork('sagas', functions, saga.isDeclared === true ? { cleanups: 'declared' } : {})
   return await system.serve(work, {
     onUndoOwed(undos, { key }) {

@@ -11,5 +11,5 @@ const programs = definePrograms({ step, signalNumber })
 
 export async function offerDetached(system: System, parts?: DaemonParts): Promise<void> {
   await offerSupervision(system, parts && (await ProgramMember.of(system, parts)))
-  await system.internals.serveWork(programs, undefined, workName)
+  await system.internals.work.serve(programs, undefined, workName)
 }

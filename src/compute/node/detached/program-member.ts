@@ -121,7 +121,7 @@ export class ProgramMember {
         leaseTtlMs: programLeaseTtlMs,
       })
       system = joined
-      const server = await joined.internals.ownRun.get()
+      const server = await joined.internals.compute.ownRun.get()
       await prepare(joined)
       // Otherwise a run may have taken its attempt for lost already.
       if (member.isClosing || !joined.members().some(({ address }) => address === member.address))

@@ -7,6 +7,7 @@
  * from memory while nothing on their path has changed. An answer ends early once the member knows that a name on its
  * path has gone, since the next user of that path may be another customer.
  */
+import { assert } from '../../../base/assert.ts'
 import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { chunksOf } from '../../../base/chunks.ts'
@@ -36,14 +37,7 @@ import {
 } from '../directory/client.ts'
 import { directoryIdentity, pathsPerLookupMax } from '../directory/interface.ts'
 import { Creations, kindWithStateAt } from './creation.ts'
-import {
-  checkTarget,
-  type Describers,
-  type Resource,
-  type ResourceKind,
-  resourcesIdentity,
-  type Removers,
-} from './interface.ts'
+import { checkTarget, type Resource, type ResourceKind, resourcesIdentity, type ResourceKinds } from './interface.ts'
 import { retire } from './retirement.ts'
 import { mayBeResource, readResource, resourcePrefix } from './rows.ts'
 import { serveResources } from './server.ts'
@@ -98,8 +92,7 @@ const revocationPrefixes = [resourcesIdentity, directoryIdentity].map((identity)
 export class Resources {
   readonly #member: Member
   readonly #root: () => Directory
-  readonly #describers: Describers
-  readonly #removers: Removers
+  readonly #kinds: (() => ResourceKinds) | undefined
   readonly #changes: NameChanges
   readonly #known = new BoundedMap<ResourceTarget, Known>(resourcesKnownMax)
   readonly #finding = new Map<ResourceTarget, Basis & { readonly verified: Promise<Verified> }>()
@@ -112,11 +105,11 @@ export class Resources {
   readonly #creations = new Lazy(async () => new Creations(this.#member, await this.#issuer.get(), this.#root()))
   #serving: Promise<void> | undefined
 
-  constructor(member: Member, root: () => Directory, removers: Removers = {}, describers: Describers = {}) {
+  /** @param kinds - only needed by the instance that may serve the resources, of which a member has one. */
+  constructor(member: Member, root: () => Directory, kinds?: () => ResourceKinds) {
     this.#member = member
     this.#root = root
-    this.#describers = describers
-    this.#removers = removers
+    this.#kinds = kinds
     this.#changes = new NameChanges(member, (object) => {
       for (const [target, { resource }] of this.#known) if (resource.object === object) this.#known.delete(target)
     })
@@ -232,7 +225,8 @@ export class Resources {
   /** Makes sure that a member answers calls with this capability. False if it does not name a resource. */
   async ensureServed(capability: Capability): Promise<boolean> {
     if (!(await this.isResource(capability))) return false
-    this.#serving ??= serveResources(this.#member, capability, this.#removers, this.#describers).finally(() => {
+    assert(this.#kinds !== undefined, 'the server of resources knows how to remove each kind')
+    this.#serving ??= serveResources(this.#member, capability, this.#kinds()).finally(() => {
       this.#serving = undefined
     })
     await this.#serving

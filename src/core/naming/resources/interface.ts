@@ -23,11 +23,20 @@ export type ResourceKind =
   | 'group'
 
 /**
- * For each kind that stores data: deletes that of a resource that is being destroyed. Must be safe to repeat. The
- * resource goes last, so that a failed call can be repeated, unless the function removes it earlier.
+ * For each kind, the function that deletes the data of a resource that is being destroyed, or undefined if the kind stores
+ * none. It must be safe to repeat. The resource goes last, so that a failed call can be repeated, unless the function
+ * removes it earlier.
  */
 export type Removers = {
-  readonly [Kind in ResourceKind]?: (id: string, removeResource: () => Promise<unknown>) => Promise<unknown>
+  readonly [Kind in ResourceKind]:
+    | ((id: string, removeResource: () => Promise<unknown>) => Promise<unknown>)
+    | undefined
+}
+
+/** What the server of resources does for each kind. */
+export interface ResourceKinds {
+  readonly removers: Removers
+  readonly describers: Describers
 }
 
 export interface Resource {

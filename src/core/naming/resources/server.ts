@@ -8,15 +8,14 @@ import { portKeyOf } from '../../../kernel/ports/server-rows.ts'
 import type { ObjectHooks } from '../../../kernel/standard/standard-objects.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { askSubstitute, closeForSubstitute } from '../../members/status/client.ts'
-import { type Describers, ResourceService, resourcesIdentity, type Removers } from './interface.ts'
+import { type ResourceKinds, ResourceService, resourcesIdentity } from './interface.ts'
 import { originKeyOf, resourceKeyOf, readResource } from './rows.ts'
 
 /** Serves until the member leaves, unless a member serves already. */
 export async function serveResources(
   member: Member,
   wanted: Capability,
-  removers: Removers,
-  describers: Describers,
+  { removers, describers }: ResourceKinds,
 ): Promise<void> {
   const { engine } = member
   if ((await engine.get(portKeyOf(Capability.portOf(wanted)))) !== undefined) return

@@ -30,8 +30,8 @@ export function exitOnSignal(system: System, server?: { close(onClosed: () => vo
     const request = requests.count(signal)
     if (request === 'second') process.exit(interruptedCode)
     if (request === 'copy') return
-    system.internals.pauseClaims()
-    system.memberships.rejoined.add(() => system.internals.pauseClaims())
+    system.internals.work.pauseClaims()
+    system.memberships.rejoined.add(() => system.internals.work.pauseClaims())
     const { clock } = system
     const endMs = clock.now() + timeoutMs
     if (server !== undefined)

@@ -7,7 +7,7 @@ import { outsideRequests } from '../../../os/async-scope.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { Signal } from '../../../base/signal.ts'
 import { isOfReplacedKey } from '../../naming/directory/client.ts'
-import type { Rejoining } from '../../../system/wiring.ts'
+import type { Rejoining } from '../../../system/system-environment.ts'
 import type { MemberLog } from './logger.ts'
 import { hasState } from './state-folder.ts'
 

@@ -104,7 +104,7 @@ describe('a file is kept by', () => {
       const { files } = system
       const { capability: file } = await files.create('invoice')
       const { capability: older } = await files.create('older')
-      await (await system.internals.fileStore()).records.change(objectIn(older), { isKept: undefined })
+      await (await system.internals.files.store()).records.change(objectIn(older), { isKept: undefined })
       const { capability: copy } = await files.copy(file, '/copy')
       await assert.rejects(files.link('/copy', file, { expected: 'absent' }), { code: 'name-clash' })
       await files.remove('/copy')
@@ -331,7 +331,7 @@ describe('the service', () => {
           (await readRow(system.internals.member.engine, 'collected'))?.address,
           world.system('m2').internals.member.address,
         )
-        await system.internals.fileStore()
+        await system.internals.files.store()
         world.crash('m2')
         world.inject({ kind: 'clock-jump', member: 'm1', atMs: 0, jumpMs: passEveryMs })
         await system.sleep(firstCheckMs + 1_000)
@@ -380,7 +380,7 @@ describe('usage', () => {
         await other.sleep(2_000)
         await other.files.put('/large', new Uint8Array(2_000))
         for (let read = 0; read < 6; read++) await other.files.read('/small')
-        await (await other.internals.fileStore()).close()
+        await (await other.internals.files.store()).close()
       })
       const { sizes, lifetimes, names, contents, unnamed, reads, writes } = await usageOf(system.internals)
       const firstTwo = [sizes, lifetimes, names].map((buckets) => buckets.slice(0, 2).map(({ files }) => files))

@@ -189,7 +189,7 @@ describe('a bound on history', () => {
       await files.setHistory('/d', 5)
       await files.remove('/d', { recursive: true })
       await files.undelete('/d')
-      const { folders } = await (await internals.fileStore()).historyOf(system.directory).sizes('/')
+      const { folders } = await (await internals.files.store()).historyOf(system.directory).sizes('/')
       assert.deepEqual(folders, [{ path: '/d', presentBytes: 1, historyBytes: 0, historyBytesMax: 5 }])
       await files.remove('/d', { recursive: true })
       await files.purge('/d')

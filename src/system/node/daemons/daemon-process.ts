@@ -61,7 +61,7 @@ const logBytesMax = 1_048_576
 export async function compileDaemon(stateFolder: string): Promise<void> {
   if (isEnrolled(stateFolder)) await import(agentEntry().href)
   await import(daemonEntry().href)
-  await import('../../wiring.ts')
+  await import('../../parts.ts')
   flushCompileCache()
 }
 

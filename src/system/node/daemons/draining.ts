@@ -39,7 +39,7 @@ export async function leaveWhenDrained(system: System, onLeaving: () => void): P
   }
   const leaveLater = async (): Promise<void> => {
     for (;;) {
-      if (!drained.has(name)) system.internals.durableServer.table.resumeClaims()
+      if (!drained.has(name)) system.internals.work.durableServer.table.resumeClaims()
       while (!drained.has(name)) await new Promise<void>((resolve) => (wake = resolve))
       const undone = new AbortController()
       wake = () => {
@@ -66,7 +66,7 @@ export async function forgetLending({ stateFolder, internals: { member } }: Syst
 /** A host that is about to stop would cut off the jobs that it claims while its services and files move. */
 async function pauseClaimsIfStopping({ internals }: System, host: string): Promise<void> {
   const onError = reportAs(internals.member, 'read the mark of a drained host', anyOutage)
-  if ((await isDrainedUntilRestart(internals.member.engine, host).catch(onError)) === true) internals.pauseClaims()
+  if ((await isDrainedUntilRestart(internals.member.engine, host).catch(onError)) === true) internals.work.pauseClaims()
 }
 
 async function mayAwaitPrograms({ internals: { member } }: System, host: string): Promise<boolean> {

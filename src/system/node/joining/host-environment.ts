@@ -2,7 +2,7 @@
 import { freemem } from 'node:os'
 import { isPostgresAddress } from '../../../engines/engine-address.ts'
 import { currentJob } from '../../../os/workers/current-job.ts'
-import type { SystemEnvironment } from '../../wiring.ts'
+import type { SystemEnvironment } from '../../system-environment.ts'
 import { bundleProject, isConfined, syncRelayVariable } from '../../../core/node/local/bundle-variables.ts'
 import { captureConsole } from '../../../work/node/emit-and-log.ts'
 import { ProjectFiles } from '../../../compute/node/jobs/project-files.ts'
@@ -38,7 +38,7 @@ export function hostEnvironment(
   engine: Engine,
   mounting: MountOptions,
   host?: string,
-): Omit<SystemEnvironment, 'Wiring' | 'workers' | 'processes' | 'warn'> {
+): Omit<SystemEnvironment, 'workers' | 'processes' | 'warn'> {
   const contentFiles = new ContentFolder(stateFolder, engine.systemId)
   const pinnedProject = threadGlobals[jobThreadKey]?.pinnedProject
   const projectFolder = pinnedProject ?? bundleProject() ?? projectFolderOf(stateFolder)

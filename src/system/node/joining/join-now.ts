@@ -1,6 +1,7 @@
 /** Makes a new member: it opens the engine, joins with the kernel, and starts the `System` on that member. */
 import { flushCompileCache } from 'node:module'
-import type { SystemEnvironment } from '../../wiring.ts'
+import type { Parts as PartsClass } from '../../parts.ts'
+import type { SystemEnvironment } from '../../system-environment.ts'
 import { isUserProcess } from '../../../core/node/local/bundle-variables.ts'
 import { hasProvider } from '../../../core/node/telemetry/registered-tracer.ts'
 import { type JobThread, jobThreadKey, threadGlobals } from '../../../compute/node/jobs/job-thread.ts'
@@ -40,7 +41,7 @@ export async function joinNow(options: RoleOptions, thread?: JobThread, site?: J
   const { folder, url, enrolment, engineOptions } = settings
   const openOwn = (): Promise<Engine> => openEngine(folder, enrolment, engineOptions)
   const opening = url === undefined ? openOwn() : borrowOrOpen(url, thread, openOwn)
-  const loading = import('../../wiring.ts')
+  const loading = import('../../parts.ts')
   loading.catch(() => undefined)
   const engine = await opening
   // A remote engine can be silent for seconds; closing it fails whatever waits for it.
@@ -48,8 +49,8 @@ export async function joinNow(options: RoleOptions, thread?: JobThread, site?: J
   const onAbort = (): void => void engine.close().catch(() => undefined)
   signal?.addEventListener('abort', onAbort)
   try {
-    const { Wiring } = await loading
-    return await startSystem({ options, settings, thread, site, engine }, Wiring)
+    const { Parts } = await loading
+    return await startSystem({ options, settings, thread, site, engine }, Parts)
   } catch (error) {
     await engine.close()
     throw signal?.aborted === true ? joiningCancelled(signal) : error
@@ -66,7 +67,7 @@ interface Joining {
   readonly engine: Engine
 }
 
-async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']): Promise<System> {
+async function startSystem(joining: Joining, Parts: typeof PartsClass): Promise<System> {
   const { options, settings, thread, engine } = joining
   const { folder, address, url, enrolment, copy, switches, log } = settings
   const { contents = (thread === undefined && process.env['CARDUMEN_CONTENTS']) || undefined } = options
@@ -99,7 +100,7 @@ async function startSystem(joining: Joining, Wiring: SystemEnvironment['Wiring']
       joinsAnyRelease: switches.joinsAnyRelease,
       takesWork: switches.takesWork,
       breaksDeadlocks: options.breakDeadlocks,
-      Wiring,
+      Parts,
       workers: workerThreadsOf(owner),
       capabilities: settings.capabilities,
       ...(options.capabilities === undefined &&
@@ -222,7 +223,7 @@ function ownerOf(
       followsRoot,
       capabilities: Object.entries(system().environment).map(([name, each]) => [name, Capability.toText(each)]),
     }),
-    onImported: (url) => system().internals.onImported(url, true),
+    onImported: (url) => system().internals.work.onImported(url, true),
     onEnginePort(port) {
       const own = system().internals.member.engine
       const engine = (own.unencrypted ?? own) as PostgresEngine
@@ -231,7 +232,10 @@ function ownerOf(
       )
     },
     onPagerPort(port) {
-      const loading = Promise.all([import('../../../compute/node/jobs/pager-port.ts'), system().internals.memory.get()])
+      const loading = Promise.all([
+        import('../../../compute/node/jobs/pager-port.ts'),
+        system().internals.files.memory.get(),
+      ])
       void loading.then(([{ servePager }, { pager }]) => servePager(port, pager))
     },
   }

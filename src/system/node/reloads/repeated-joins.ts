@@ -47,7 +47,8 @@ export function noteServed({ file, position }: JoinSite, system: System, work: W
   if (earlier?.system === system) return undefined
   void system.memberships.ended.then(() => lastServed.get(key)?.system === system && lastServed.delete(key))
   if (earlier === undefined || earlier.work[workKey].functions === functions) return undefined
-  const { member, durableServer } = earlier.system.internals
+  const { member } = earlier.system.internals
+  const { durableServer } = earlier.system.internals.work
   if (member.isClosing || durableServer.offer.workOf(workModuleOf(name), undefined) === undefined) return undefined
   return `This process has joined again at ${file}:${position}, and now serves two definitions of the work ${name}, so a run may use the earlier one. After a reload, close the earlier system. If you want two members, give each a name.`
 }

@@ -120,7 +120,7 @@ export class SharedMember {
       // If the engine is away, the next `open` tries again.
       this.#updated = this.#updated.then(update).catch(() => this.#knownWorks.delete(work))
     }
-    return this.#system.internals.openWork(work, this.#updated)
+    return this.#system.internals.work.open(work, this.#updated)
   }
 
   #servingsOf(work: Work): Serving[] {

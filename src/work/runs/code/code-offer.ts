@@ -38,7 +38,7 @@ const filesPollMs = 2_000
 const publishMsMax = 30_000
 
 export interface OfferOptions {
-  readonly bundles: BundlePacker
+  bundles(this: void): BundlePacker
   readonly versions: Versions
   readonly workers: KnownWorkers
   readonly warnings: { warnOnce(subject: string, text: string): void; onMissing(module: string): void } | undefined

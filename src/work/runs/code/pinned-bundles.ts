@@ -45,7 +45,7 @@ type LocalFiles = Pick<Code, 'url' | 'version'>
 
 interface Parts {
   readonly member: Member
-  readonly bundles: BundlePacker
+  bundles(this: void): BundlePacker
   readonly workers: KnownWorkers
   readonly host: string | undefined
   readonly isConfined: boolean
@@ -124,7 +124,7 @@ export class PinnedBundles {
 
   #isUsable({ state, host }: StoredBundle): boolean {
     const { bundles, isConfined } = this.#parts
-    return state === 'stored' && !isConfined && bundles.accepts(host, this.#parts.acceptsCode())
+    return state === 'stored' && !isConfined && bundles().accepts(host, this.#parts.acceptsCode())
   }
 
   async #store(module: string, code: LocalFiles): Promise<StoredBundle | Refusal> {
@@ -155,7 +155,7 @@ export class PinnedBundles {
 
   /** Loads the bundle once as a test, so that a missing file is noticed now and not after the next deployment. */
   async #pack(module: string, { url, version }: LocalFiles): ReturnType<BundlePacker['packPinned']> {
-    const packed = await this.#parts.bundles.packPinned(url)
+    const packed = await this.#parts.bundles().packPinned(url)
     if ('obstacle' in packed) return packed
     const { digest, bytes } = packed
     if (bytes.length > storedBundleBytesMax)
@@ -175,7 +175,7 @@ export class PinnedBundles {
     fetch: () => Promise<Uint8Array>,
   ): Promise<BundleThreads> {
     const threads = await this.#parts.threads()
-    return await threads.ofBundle(version, digest, () => this.#parts.bundles.openPinned(digest, fetch))
+    return await threads.ofBundle(version, digest, () => this.#parts.bundles().openPinned(digest, fetch))
   }
 
   #follow(): Promise<Following> {

@@ -99,7 +99,7 @@ describe('a listing of runs', async () => {
         assert.deepEqual([keys.length, await found()], [count, count], JSON.stringify(filter))
       }
       assert.deepEqual([await purged(engine, { state: 'failed' }), await found()], [4, 4])
-      assert.deepEqual([(await keysOf(system.internals.runs.listUnfinished())).length, await found()], [7, 7])
+      assert.deepEqual([(await keysOf(system.internals.work.runs.listUnfinished())).length, await found()], [7, 7])
     }))
 
   it('has a run that has replaced one of another function with the same time', () =>

@@ -32,7 +32,7 @@ export class MpiRanks {
 
   /** A program without a role starts as it is. */
   async start(attempt: string, program: Program, warn: (text: string) => void): Promise<RemoteProgram> {
-    const executables = await this.#system.internals.executables()
+    const executables = await this.#system.internals.compute.executables()
     const { mpiRole: role, options } = program
     const input = program.input && storedInput(this.#system, program.input)
     if (role === undefined) {

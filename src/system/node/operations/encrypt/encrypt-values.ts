@@ -16,7 +16,7 @@ import { encryptedPrefixes, isEncrypted, keyRingKey } from '../../../../platform
 import type { Engine, Entry, Transaction } from '../../../../platform/engine.ts'
 import type { PartName, RunEntry, RunPart } from '../../../../platform/run-store.ts'
 import { wholePutOf } from '../../../../work/runs/conversion/client.ts'
-import type { Wiring } from '../../../wiring.ts'
+import type { Parts } from '../../../parts.ts'
 import { carriedStaging } from '../../../../core/store/carried-staging.ts'
 import { Scanner } from '../../../../core/store/scanner.ts'
 import { stagedPages } from '../../../../core/store/staged-rows.ts'
@@ -90,21 +90,21 @@ function checkRoom(folder: string): void {
 
 /** Takes the member of `cardumen encrypt`. If it fails, the system stays closed until a call succeeds. */
 export async function encryptValues(
-  wiring: Wiring,
+  parts: Parts,
   options: EncryptingOptions,
 ): Promise<EncryptedValues & { readonly ring: RingRow }> {
-  const { engine } = wiring.member
+  const { engine } = parts.member
   const ring = (await engine.get(keyRingKey)) as Entry
   // A staged call that was applied later could copy a reference to a clear content.
-  await wiring.applyStaged()
+  await parts.applyStaged()
   const staging = engine.staging ?? carriedStaging(engine)
   for await (const waiting of stagedPages(staging)) await staging.rewrite(waiting)
-  const large = new LargeValues(wiring, options.signal)
-  const rewriting = new Rewriting(wiring, large, options)
+  const large = new LargeValues(parts, options.signal)
+  const rewriting = new Rewriting(parts, large, options)
   await large.storeEncrypted(() => rewriting.count('largeValues'))
   await rewriting.rewriteAll()
   await large.dropClear()
-  await wiring.contents.upkeep()
+  await parts.contents.upkeep()
   // The table may belong to another role, which must not keep the system closed.
   const receiptFailure = await encryptReceipts(engine, (count) => rewriting.count('receipts', count)).then(
     () => undefined,
@@ -131,7 +131,7 @@ class Rewriting {
   readonly #onProgress: EncryptingOptions['onProgress']
   #hasMissed = false
 
-  constructor({ member: { engine, clock } }: Wiring, large: LargeValues, { signal, onProgress }: EncryptingOptions) {
+  constructor({ member: { engine, clock } }: Parts, large: LargeValues, { signal, onProgress }: EncryptingOptions) {
     this.#engine = engine
     this.#scanner = new Scanner({ engine: engine.unencrypted as Engine, clock }, signal)
     this.#large = large

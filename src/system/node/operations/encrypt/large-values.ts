@@ -24,7 +24,7 @@ import {
   referencePrefix,
   type ReferenceRow,
 } from '../../../../core/contents/interface.ts'
-import type { Wiring } from '../../../wiring.ts'
+import type { Parts } from '../../../parts.ts'
 import { Scanner } from '../../../../core/store/scanner.ts'
 
 /** Each may take twice `contentBytesMax` of memory. */
@@ -33,13 +33,13 @@ const valuesAtOnce = 4
 export class LargeValues {
   /** The holders whose clear contents are neither on this host nor in a shared store. */
   readonly unreachable: string[] = []
-  readonly #parts: Pick<Wiring, 'member' | 'contents'>
+  readonly #parts: Pick<Parts, 'member' | 'contents'>
   readonly #signal: Signal | undefined
   /** By the digest of the clear content. */
   readonly #replacements = new Map<string, ContentReference>()
   readonly #clearReferenceKeys: string[] = []
 
-  constructor(parts: Pick<Wiring, 'member' | 'contents'>, signal: Signal | undefined) {
+  constructor(parts: Pick<Parts, 'member' | 'contents'>, signal: Signal | undefined) {
     this.#parts = parts
     this.#signal = signal
   }
