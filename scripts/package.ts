@@ -3,18 +3,19 @@
  *
  * This checkout runs its TypeScript sources directly, but Node does not strip types below node_modules, so the package contains compiled JavaScript
  * (`bundle.ts`) and type declarations. That includes msgpackr's plain JavaScript: as a dependency, msgpackr would bring an optional package with an
- * install script, and our package must not make users run one. The manual is included, with the examples and all else that it links to.
+ * install script, and our package must not make users run one. The users' pages of the manual are included (`packaged-pages.ts`), with the examples and all else that they link to.
  * Tests, fixtures and compiled files whose sources are gone are left out.
  *
  * `--in-place` turns the checkout itself into the package; `prepare.mjs` does this with the clone that npm makes of a git dependency.
  */
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join, posix } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import process from 'node:process'
 import { bundle, bundleCommonJs } from './bundle.ts'
 import { publishedFiles } from './declarations.ts'
 import { isTest, layerOf, page } from './layers.ts'
+import { isPackaged, linkTargetsOf, packagedText } from './packaged-pages.ts'
 import { runNpm } from './run-npm.ts'
 import { sourceFiles } from './source-files.ts'
 import { compileSources, root } from './tools.ts'
@@ -102,8 +103,12 @@ async function stagePackage(): Promise<void> {
     ...sourceFiles(root, ['examples/apps'], ['.tsx', '.mts', '.html', '.json', '.md', '.sql']),
   ]
   const paths = [...documents, ...others.map(({ path }) => path)].filter((path) => !path.endsWith('package-lock.json'))
-  const linked = withLinked(paths)
-  for (const path of linked) stage(join(root, path), path)
+  const linked = withLinked(paths.filter(isPackaged))
+  for (const path of linked) {
+    stage(join(root, path), path)
+    if (path.endsWith('.md'))
+      writeFileSync(join(staging, path), packagedText(path, readFileSync(join(root, path), 'utf8')))
+  }
   writeManifest(
     staging,
     linked.filter((path) => !/^(?:deploy|docs|examples)\//.test(path)),
@@ -114,15 +119,15 @@ async function stagePackage(): Promise<void> {
 
 /** Adds what these pages link to, directly or through other pages. A folder stands for its files. */
 function withLinked(paths: readonly string[]): string[] {
-  const codeOrLink = /^```[^]*?^```|\]\(([^)#:]+)(?:#[^)]*)?\)/gm
   const all = new Set(paths)
   for (const path of all) {
     if (!path.endsWith('.md')) continue
-    for (const [, link] of readFileSync(join(root, path), 'utf8').matchAll(codeOrLink)) {
-      const target = link && posix.join(posix.dirname(path), link)
-      if (target === undefined || existsSync(join(staging, target))) continue
+    for (const target of linkTargetsOf(path, readFileSync(join(root, path), 'utf8'))) {
+      if (!isPackaged(target) || existsSync(join(staging, target))) continue
       if (!statSync(join(root, target)).isDirectory()) all.add(target)
-      else for (const file of sourceFiles(root, [target], [''])) if (!isTest(file.path)) all.add(file.path)
+      else
+        for (const file of sourceFiles(root, [target], ['']))
+          if (!isTest(file.path) && isPackaged(file.path)) all.add(file.path)
     }
   }
   return [...all]

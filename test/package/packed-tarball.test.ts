@@ -12,6 +12,7 @@ import { basename, delimiter, dirname, join } from 'node:path'
 import process from 'node:process'
 import { after, before, describe, it } from 'node:test'
 import { makePackage } from '../../scripts/package.ts'
+import { packagedText } from '../../scripts/packaged-pages.ts'
 import { runNpm } from '../../scripts/run-npm.ts'
 import { root } from '../../scripts/tools.ts'
 import { exercises } from '../../src/lab/course/exercises.ts'
@@ -458,7 +459,7 @@ describe('the packed tarball in an empty project', () => {
     assert.ok(sizeBytes < 16e6, `${sizeBytes} bytes`)
   })
 
-  it('has its pages as they are written, and all that they link to', () => {
+  it("has the users' pages as they are written, and no link that leads nowhere", () => {
     const folder = join(project, 'node_modules', 'cardumen')
     const pages = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.md'))
     const dead = pages.flatMap((page) =>
@@ -472,8 +473,12 @@ describe('the packed tarball in an empty project', () => {
     )
     assert.ok(pages.length > 30)
     assert.deepEqual(dead, [])
-    for (const page of pages.filter((path) => !path.startsWith('dist')))
-      assert.ok(readFileSync(join(folder, page)).equals(readFileSync(join(root, page))), `${page} is changed`)
+    for (const page of pages.filter((path) => !path.startsWith('dist'))) {
+      const written = packagedText(page, readFileSync(join(root, page), 'utf8'))
+      assert.ok(readFileSync(join(folder, page), 'utf8') === written, `${page} is changed`)
+    }
+    for (const path of ['src', 'docs/contributing', 'docs/explanation/decisions', 'docs/reference/command-line.md'])
+      assert.equal(existsSync(join(folder, path)), false, path)
   })
 
   it('starts an exercise, and grades a machine in a process of its own', slow, () => {
