@@ -40,6 +40,9 @@ export type Findings = (planted: Planted) => readonly StoredBytes[]
 const quiet = { warn: () => undefined, error: () => undefined }
 const betweenCallsMs = 200
 
+/** With all at once, a busy machine needs longer for a call than its default timeout allows. */
+const plantingsAtOnce = 24
+
 function plantedOf(features: readonly Feature[]): Planted[] {
   const fitting = Object.entries(plantings).filter(([, { needs }]) => needs === undefined || features.includes(needs))
   return customers.flatMap((customer) =>
@@ -176,13 +179,16 @@ export class PlantedSite implements AsyncDisposable {
     chosen: readonly Planted[],
     act: (bed: Bed, planting: Planting) => Promise<void>,
   ): Promise<string[]> {
-    const failures = chosen.map((planted) =>
-      act({ ...this.access, ...planted }, planted.planting).then(
-        () => [],
-        (error: unknown) => [`${planted.title}: ${String(error).slice(0, 400)}`],
-      ),
-    )
-    return (await Promise.all(failures)).flat()
+    const failures: string[] = []
+    const waiting = chosen.values()
+    const work = async (): Promise<void> => {
+      for (const planted of waiting)
+        await act({ ...this.access, ...planted }, planted.planting).catch((error: unknown) => {
+          failures.push(`${planted.title}: ${String(error).slice(0, 400)}`)
+        })
+    }
+    await Promise.all(Array.from({ length: plantingsAtOnce }, work))
+    return failures
   }
 
   async #succeed(words: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
