@@ -13,6 +13,7 @@ import { root } from './tools.ts'
 
 const folder = join(root, 'src', 'console', 'page')
 const ending = '-main.tsx'
+const commentsAndIndents = /\/\*[^]*?\*\/|^ +/gm
 
 export async function buildPages(): Promise<Record<string, BuiltPage>> {
   const names = readdirSync(folder).flatMap((file) => (file.endsWith(ending) ? [file.slice(0, -ending.length)] : []))
@@ -36,7 +37,10 @@ async function buildPage(name: string): Promise<BuiltPage> {
       // Breadth first, so the rules of a view follow the general ones.
       const modules = new Set([input])
       for (const id of modules) for (const next of this.getModuleInfo(id)?.importedIds ?? []) modules.add(next)
-      style = [...modules].map((id) => sheets.get(id) ?? '').join('')
+      style = [...modules]
+        .map((id) => sheets.get(id) ?? '')
+        .join('')
+        .replace(commentsAndIndents, '')
     },
   }
   const { output } = await build({

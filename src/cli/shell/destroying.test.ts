@@ -28,6 +28,7 @@ const harmlessOptions: Readonly<Record<string, string>> = {
   dav: 'removePassword',
   exec: 'literal',
   'work runs': 'retry include descendants force olderThan keepChildren waiveUndos',
+  'work rerun': 'include',
   'work queues': 'retry include olderThan dryRun',
   'work topics': 'message',
   'work tuples': 'tuple',
