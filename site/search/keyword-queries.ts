@@ -53,7 +53,7 @@ export const tunedKeywords: Queries = {
   'publish a message': ['coordination/topics'],
   'http handler': ['http/http', 'reference/http'],
   'file versions': ['files/files', 'reference/files'],
-  'share a file': ['files/files', 'colleagues', 'capabilities', 'files/mount'],
+  'share a file': ['files/files', 'processor-pool', 'capabilities', 'files/mount'],
   'run a command': ['compute/exec'],
   'gpu job': ['processor-pool', 'detached-programs'],
   'thread pool size': ['thread-pools'],

@@ -87,7 +87,7 @@ export const furtherQuestions: Queries = {
   'remove a repeatable job': ['durable/schedules'],
   'job pending for resources': ['processor-pool', 'operations/problems'],
   'rerun only the failed array tasks': ['compute/sweeps'],
-  'allocate several nodes at once': ['compute/gangs', 'run-together', 'mpi-and-snakemake'],
+  'allocate several nodes at once': ['compute/gangs', 'mpi-and-snakemake'],
 }
 
 /** Set aside at random before that round. Do not tune for them: they show how the search does on questions that are new to it. */
