@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { gzipSync } from 'node:zlib'
 import { builtPage } from './built-pages.ts'
+import { sentences } from './spanish-sentences.ts'
 
 export type Asset = (request: IncomingMessage, response: ServerResponse) => void
 
@@ -32,6 +33,7 @@ export function consoleAssets(): ReadonlyMap<string, Asset> {
     ['', asset('text/html', html)],
     ['console.js', asset('text/javascript', script)],
     ['console.css', asset('text/css', style)],
+    ['spanish.json', asset('application/json', JSON.stringify(sentences))],
     ['icon.svg', asset('image/svg+xml', icon)],
   ])
 }

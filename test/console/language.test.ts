@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { root } from '../../scripts/tools.ts'
+import { sentences } from '../../src/console/spanish-sentences.ts'
 import { intervalInWords } from '../../src/work/schedules/calendar.ts'
 import { patternInWords } from '../../src/work/schedules/pattern-words.ts'
 import { fc } from '../support/seeded-properties.ts'
@@ -51,7 +52,7 @@ function faultsIn(text: string): string[] {
 
 describe('the Spanish of the page', () => {
   it('says "usted", and has one word for each term', () => {
-    const files = globSync('**/*.{ts,tsx}', { cwd: folder })
+    const files = [...globSync('**/*.{ts,tsx}', { cwd: folder }), '../spanish-sentences.ts']
     assert.ok(files.includes('page-language.ts'))
     const faults = files.flatMap((file) => {
       const text = readFileSync(join(folder, file), 'utf8')
@@ -70,17 +71,19 @@ describe('the Spanish of the page', () => {
 
 describe("the Spanish of the server's texts", () => {
   interface Sentences {
-    readonly sentences: readonly (readonly [english: string, spanish: string])[]
+    readonly setTranslations: (table: typeof sentences) => void
     readonly inLanguage: (english: string) => { readonly text: string; readonly isWhole: boolean }
     readonly timingText: (english: string) => string
   }
 
-  function inSpanish(test: TestContext): Promise<Sentences> {
+  async function inSpanish(test: TestContext): Promise<Sentences> {
     test.mock.getter(navigator, 'languages', () => ['es'])
-    return import(pathToFileURL(join(folder, 'spanish-sentences.ts')).href)
+    const texts = (await import(pathToFileURL(join(folder, 'server-texts.ts')).href)) as Sentences
+    texts.setTranslations(sentences)
+    return texts
   }
 
-  it('has only sentences whose words the server still says', async (test) => {
+  it('has only sentences whose words the server still says', () => {
     const files = globSync('src/{admin,console/work,core,coordination,work,files,compute,system}/**/*.ts', {
       cwd: root,
       exclude: ['**/*.test.ts'],
@@ -89,7 +92,7 @@ describe("the Spanish of the server's texts", () => {
     // The server joins these from smaller parts.
     const joined =
       /^(directory|at step|At least|\{#\} jobs|1 job|Not acknowledged|The (alarm|job|run waits|queue runs|group|queue \{\} is|run has failed|step "|schedule has a))/
-    const lost = (await inSpanish(test)).sentences
+    const lost = sentences
       .filter(([english]) => !joined.test(english))
       .flatMap(([english]) => english.split(/\{#?\}|(?<=\.) /).map((part) => part.replace(/\.$/, '').trim()))
       .filter((part) => !source.includes(part))
@@ -97,7 +100,7 @@ describe("the Spanish of the server's texts", () => {
   })
 
   it('translates any sequence of its sentences, and keeps their names and an unknown end', async (test) => {
-    const { sentences, inLanguage } = await inSpanish(test)
+    const { inLanguage } = await inSpanish(test)
     const name = fc.stringMatching(/^[\w/$&-]([\w/.$&-]{0,8}\w)?$/)
     const sentence = fc.tuple(fc.constantFrom(...sentences), name).map(([[english, spanish], word]) => {
       const values = (english.match(/\{#?\}/g) ?? []).map((place) => (place === '{}' ? word : '12'))

@@ -15,6 +15,7 @@ import {
 import { Confirmations } from './change-button.tsx'
 import { counted, language, number, words } from './page-language.ts'
 import { Button, Empty, Problem, Text, visible } from './page-elements.tsx'
+import { fetchTranslations } from './server-texts.ts'
 import { views } from './view-menu.ts'
 import { placeOf, problems } from './system/problem-list.tsx'
 import './console.css'
@@ -209,9 +210,13 @@ function takeToken(): string | undefined {
   return token
 }
 
+/** The views wait for this, so that no text changes its language after it was drawn. */
+const translated = fetchTranslations().catch(() => undefined)
+
 async function connect(token: string | undefined): Promise<void> {
   // A view that is already drawn has failed for want of a session.
   const isDrawn = session.peek() !== undefined
+  await translated
   await openSession(token).then(isDrawn ? refresh : undefined, () => {
     if (connectionProblem.peek() !== 'session-absent') setTimeout(() => void connect(token), retryMs)
   })

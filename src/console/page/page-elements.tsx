@@ -6,7 +6,7 @@ import type { Failure } from '../../http/http-failure.ts'
 import type { ShownFailure } from './api.ts'
 import { addressOf, type Parameters, parameter } from './page-address.ts'
 import { words } from './page-language.ts'
-import { inLanguage } from './spanish-sentences.ts'
+import { inLanguage } from './server-texts.ts'
 import './parts.css'
 
 export interface Column<Row> {

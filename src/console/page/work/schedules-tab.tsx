@@ -5,7 +5,7 @@ import { ask, type ResultOf, useQuery } from '../api.ts'
 import { ChangeButton } from '../change-button.tsx'
 import { terms, time, words } from '../page-language.ts'
 import { Badge, type Column, Facts, Link, Text, said } from '../page-elements.tsx'
-import { timingText } from '../spanish-sentences.ts'
+import { timingText } from '../server-texts.ts'
 import { Details, listInput, pathColumn, PauseAll, PauseButton, ResourceList, tabAt } from './work-parts.tsx'
 
 type Schedule = NonNullable<ResultOf<'workSchedule'>>

@@ -1,8 +1,7 @@
 /**
- * The Spanish of the server's sentences, looked up by their English as gettext does. Only what is shown depends on this, and a
- * sentence that is not listed stays English. `test/console/language.test.ts` checks that the source still has each.
+ * The Spanish of the server's sentences, which the page looks up by their English, as gettext does. Only a Spanish page fetches
+ * this table. `test/console/language.test.ts` checks that the source still has each sentence.
  */
-import { language } from './page-language.ts'
 
 /** `{}` stands for a name or another text, and `{#}` for a number. `$1` is the first of them. The shortest match wins. */
 export const sentences: readonly (readonly [english: string, spanish: string])[] = [
@@ -175,79 +174,3 @@ export const sentences: readonly (readonly [english: string, spanish: string])[]
   ['Choose another key for the fork, or leave it out.', 'Elija otra clave para la nueva ejecución, u omítala.'],
   ['The run has no record of a step {}.', 'La ejecución no tiene registro de un paso $1.'],
 ]
-
-/** A longer text is shown as it is, which bounds the work of the patterns. */
-const charactersMax = 4_000
-
-/** A sentence ends before a space, so a point inside a name does not end it. */
-const patterns = sentences.map(([english, spanish]) => {
-  const parts = english.split(/(\{#?\})/).map((part) => {
-    if (part === '{}') return '(.{1,300}?)'
-    return part === '{#}' ? '(\\d[\\d,]*|…)' : part.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')
-  })
-  return [new RegExp(`^${parts.join('')}${english.endsWith(' ') ? '' : '(?= |$)'}`), spanish] as const
-})
-
-/** Translates sentence by sentence. `isWhole` says that none was unknown. */
-export function inLanguage(english: string): { readonly text: string; readonly isWhole: boolean } {
-  if (language !== 'es' || english.length > charactersMax) return { text: english, isWhole: false }
-  let [text, rest, isWhole] = ['', english, true]
-  while (rest !== '') {
-    const [shortest] = patterns
-      .flatMap(([pattern, spanish]) => {
-        const found = pattern.exec(rest)?.[0]
-        return found === undefined ? [] : { length: found.length, spanish: found.replace(pattern, spanish) }
-      })
-      .sort((left, right) => left.length - right.length)
-    const { length } = shortest ?? /^(?: |.*?(?:[.?:] |$))/s.exec(rest)?.[0] ?? rest
-    const passed = rest.slice(0, length)
-    isWhole &&= shortest !== undefined || passed === ' '
-    text += shortest?.spanish ?? passed
-    rest = rest.slice(length)
-  }
-  return { text, isWhole }
-}
-
-const spanishDays = 'domingo lunes martes miércoles jueves viernes sábado'
-const spanishMonths = 'enero febrero marzo abril mayo junio julio agosto septiembre octubre noviembre diciembre'
-const englishNames =
-  'Sunday Monday Tuesday Wednesday Thursday Friday Saturday January February March April May June July August September October November December'
-const spanishNames = `${spanishDays} ${spanishMonths}`.split(' ')
-
-/** The whole vocabulary of a schedule's `inWords`, with longer phrases first. */
-const phrases = new Map([
-  ...Object.entries({
-    'on the weekday nearest day': 'el día laborable más cercano al día',
-    'the weekday nearest day': 'el día laborable más cercano al día',
-    'the last weekday': 'el último día laborable',
-    'on the last weekday': 'el último día laborable',
-    'of the month': 'del mes',
-    'if that is': 'si es',
-    'and also on': 'y también',
-    'of every': 'de cada',
-    'at seconds': 'en los segundos',
-    'at second': 'en el segundo',
-    'at minutes': 'en los minutos',
-    'at minute': 'en el minuto',
-    'of minutes': 'de los minutos',
-    'of minute': 'del minuto',
-    'of hours': 'de las horas',
-    'of hour': 'de la hora',
-    'on days': 'los días',
-    'on day': 'el día',
-    'on the second': 'el segundo',
-    'on the': 'el',
-    ...{ the: 'el', on: 'en', in: 'en', at: 'a las', to: 'a', and: 'y', every: 'cada', until: 'hasta' },
-    ...{ seconds: 'segundos', minutes: 'minutos', hours: 'horas', days: 'días', once: 'una vez', times: 'veces' },
-    ...{ second: 'segundo', minute: 'minuto', hour: 'hora', day: 'día' },
-    ...{ first: 'primer', third: 'tercer', fourth: 'cuarto', fifth: 'quinto', last: 'último' },
-  }),
-  ...englishNames.split(' ').map((name, at) => [name, spanishNames[at] ?? name] as const),
-])
-/** A time zone is in parentheses, and stays. */
-const phrase = new RegExp(`\\(.*?\\)|\\b(?:${[...phrases.keys()].join('|')})\\b`, 'g')
-
-/** Such as "a las 02:00 cada día (Europe/Madrid)". */
-export function timingText(english: string): string {
-  return language !== 'es' ? english : english.replace(phrase, (found) => phrases.get(found) ?? found)
-}
