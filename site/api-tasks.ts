@@ -54,7 +54,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       'work/objects/',
       /^system\.(?:createObject|transaction)$/,
     ],
-    ['client', 'Start runs without joining', 'durable/serverless', 'system/node/client/ client.ts'],
+    ['client', 'Start runs without joining', 'durable/on-demand', 'system/node/client/ client.ts'],
     ['testing', 'Test workflows', 'durable/testing', 'work/testing/'],
   ],
   Coordination: [

@@ -3,20 +3,20 @@
  */
 import type { Queries } from './questions.ts'
 
-const steps = ['durable/durable-functions', 'reference/steps']
-const schedules = ['durable/schedules', 'nightly-job', 'reference/cron']
-const queues = ['durable/queues', 'reference/queues']
-const runs = ['durable/runs', 'reference/runs']
+const steps = ['durable/durable-functions', 'reference/durable-work']
+const schedules = ['durable/schedules', 'nightly-job']
+const queues = ['durable/queues']
+const runs = ['durable/runs', 'reference/durable-work']
 
 /** The rules of the ranking were chosen with these. */
 export const tunedKeywords: Queries = {
   'scheduled job': schedules,
-  'cron expression': ['reference/cron', 'durable/schedules'],
+  'cron expression': ['durable/schedules'],
   'cron workflow': schedules,
   'daily job': schedules,
   'periodic task': schedules,
   'retry a job': ['durable/retry', ...queues],
-  'default timeout': [...steps, 'reference/limits', 'reference/durable-work', 'call-another-process'],
+  'default timeout': [...steps, 'reference/limits', 'call-another-process'],
   'default concurrency': [...queues, 'functions-by-name', 'reference/durable-work'],
   'backoff default': [...steps, ...queues],
   'job timeout': [...queues, ...steps, 'bad-jobs'],
@@ -33,7 +33,7 @@ export const tunedKeywords: Queries = {
   'search runs': runs,
   'child run': steps,
   'idempotency key': [...runs, ...steps],
-  'zod schema': ['checked-arguments'],
+  'zod schema': ['durable/runs'],
   'queue concurrency': queues,
   'queue rate limit': [...queues, 'tenant-limits'],
   'queue metrics': ['members/metrics', 'reference/telemetry', 'recipes/observability'],
@@ -81,14 +81,14 @@ export const tunedKeywords: Queries = {
   'undo a step': ['durable/undo', 'recipes/saga'],
   'rename a step': ['deploying-your-code'],
   'add a step': ['deploying-your-code', ...steps],
-  'step result size': ['large-values', 'reference/limits'],
+  'step result size': ['reference/values', 'reference/limits'],
   'send a message': ['durable/messages'],
   'workflow status': runs,
   'workflow timeout': [...runs, ...steps, 'durable/cancel'],
-  'workflow versioning': ['deploying-your-code', 'pinned-functions'],
+  'workflow versioning': ['deploying-your-code'],
   'delete a run': runs,
   'fork a run': ['durable/retry'],
-  'validate arguments': ['checked-arguments'],
+  'validate arguments': ['durable/runs'],
   'failure handler': ['durable/failures'],
   'drain a queue': queues,
   'start a worker': ['functions-by-name', ...queues, 'first-workflow'],
@@ -110,7 +110,7 @@ export const tunedKeywords: Queries = {
   'replay a trace': ['replay-and-read-traces'],
   'object state': ['durable/durable-objects'],
   'vector clock': ['04-clocks'],
-  'cron timezone': ['reference/cron', 'durable/schedules'],
+  'cron timezone': ['durable/schedules'],
   'weekly job': schedules,
   'list schedules': ['durable/schedules'],
   'schedule a workflow': schedules,
@@ -123,7 +123,7 @@ export const tunedKeywords: Queries = {
   'priority default': queues,
   'jitter default': steps,
   'timeoutMs default': [...steps, 'call-another-process'],
-  'default queue': [...queues, 'reference/runs'],
+  'default queue': [...queues, 'reference/durable-work'],
   'skip a step': ['durable/retry', 'deploying-your-code', ...steps],
   'step key': [...steps, 'reference/durable-work'],
   'step cleanup': steps,
@@ -142,7 +142,7 @@ export const tunedKeywords: Queries = {
   'callback token': ['durable/messages', 'recipes/webhook'],
   'emit an event': ['durable/events'],
   'test with fake time': ['durable/testing'],
-  'large result': ['large-values'],
+  'large result': ['reference/values'],
   'postgres tls': ['operations/postgres', 'reference/postgres'],
   'sqlite backup': ['back-up-and-restore', 'operations/sqlite'],
   'console password': ['console-in-production', 'operations/console'],
@@ -165,7 +165,7 @@ export const tunedKeywords: Queries = {
 /** Written after the last change of the ranking. Do not tune for them. */
 export const untunedKeywords: Queries = {
   'hourly job': schedules,
-  'cron syntax': ['reference/cron'],
+  'cron syntax': ['durable/schedules'],
   'overlapping schedules': ['durable/schedules'],
   'trigger a schedule': ['durable/schedules'],
   'retry a workflow': ['durable/retry', 'durable/durable-functions'],
@@ -178,8 +178,8 @@ export const untunedKeywords: Queries = {
   'step options': [...steps, 'api/steps'],
   'step sleep': [...steps, 'api/steps'],
   'step undo': ['durable/undo'],
-  'nested steps': [...steps, 'durable/rules'],
-  'random in a step': [...steps, 'durable/rules'],
+  'nested steps': steps,
+  'random in a step': steps,
   'cancel a run': ['durable/cancel'],
   'find a run': runs,
   'run retention': runs,
