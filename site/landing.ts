@@ -28,11 +28,7 @@ const en = {
       about: 'For teams who would otherwise run a job queue, a workflow engine, Redis locks and cron side by side.',
       links: [
         ['tutorials/first-workflow.html', 'Your first workflow', 'Five minutes, with a crash and a test'],
-        [
-          'contents.html#jobs-and-workflows-in-an-application',
-          'Your first week',
-          'Ten pages, from a laptop to production',
-        ],
+        ['contents.html#applications', 'Your first week', 'Ten pages, from a laptop to production'],
         ['contents.html#recipes', 'Recipes', 'An outbox, a saga, a webhook, a nightly job'],
         ['contents.html#coming-from', 'Coming from another tool', 'BullMQ, Temporal, Inngest, DBOS and more'],
       ],
@@ -89,11 +85,7 @@ const es: typeof en = {
       about: 'Para equipos que hoy combinan una cola, un motor de flujos, Redis y cron. Estas páginas están en inglés.',
       links: [
         ['tutorials/first-workflow.html', 'Tu primer flujo de trabajo', 'Cinco minutos, con una caída y una prueba'],
-        [
-          'contents.html#jobs-and-workflows-in-an-application',
-          'Tu primera semana',
-          'Diez páginas, de tu computadora a producción',
-        ],
+        ['contents.html#applications', 'Tu primera semana', 'Diez páginas, de tu computadora a producción'],
         ['contents.html#recipes', 'Recetas', 'Una saga, una aprobación, una tarea nocturna'],
         ['contents.html#coming-from', 'Si vienes de otra herramienta', 'BullMQ, Temporal, Inngest, DBOS y más'],
       ],

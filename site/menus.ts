@@ -24,7 +24,14 @@ export interface Menus {
   readonly api: readonly Item[]
 }
 
-const englishSections = ['Tutorials', 'Recipes', 'Guides', 'Reference', 'Course']
+/** The links of the English top bar, by their folders in docs/. Each leads to the first page that the index has there. */
+const englishTopSections = {
+  tutorials: 'Tutorials',
+  recipes: 'Recipes',
+  guides: 'Guides',
+  reference: 'Reference',
+  course: 'Course',
+}
 /** By their folders in docs/. */
 const spanishSections = {
   explanation: 'Mapa de los textos',
@@ -42,7 +49,14 @@ const generatedBefore: Readonly<Record<string, readonly Item[]>> = {
 
 /** @throws Error if a Spanish page belongs to no section. */
 export function menusOf(navigation: readonly Section[]): Menus {
-  const english = navigation.filter((section) => entriesOf(section).some(({ path }) => languageOf(path) === 'en'))
+  const english = navigation.map((section) => ({ ...section, groups: section.groups.filter(hasEnglishPage) }))
+  const englishTop = Object.entries(englishTopSections).map(
+    ([folder, title]): Section => ({
+      title,
+      groups: [],
+      entries: english.flatMap(entriesOf).filter(({ path }) => path.startsWith(`docs/${folder}/`)),
+    }),
+  )
   const translated = navigation
     .flatMap(entriesOf)
     .flatMap(({ path, related }) => [path, ...related])
@@ -63,10 +77,7 @@ export function menusOf(navigation: readonly Section[]): Menus {
   return {
     en: {
       home: '/',
-      top: [
-        ...english.filter(({ title }) => englishSections.includes(title)).map(topLinkOf),
-        { ...api, text: 'API', folder: api.link },
-      ],
+      top: [...englishTop.map(topLinkOf), { ...api, text: 'API', folder: api.link }],
       sidebar: [
         { text: 'Overview', link: '/overview.html' },
         { ...manual, text: 'All pages' },
@@ -92,6 +103,10 @@ export function menusOf(navigation: readonly Section[]): Menus {
 
 export function linkOf(route: string): string {
   return `/${addressOf(route)}`
+}
+
+function hasEnglishPage(section: Section): boolean {
+  return entriesOf(section).some(({ path }) => languageOf(path) === 'en')
 }
 
 function topLinkOf(section: Section): Menu['top'][number] {
