@@ -13,8 +13,7 @@ const cycleFilesMax = 20
 
 /** Returns one sentence for each pair of files that import each other, and one for each cycle that is too large. */
 export function cycleViolations(files: readonly SourceFile[]): readonly string[] {
-  const sources = files.filter(({ path }) => path.startsWith('src/'))
-  const imports: Imports = new Map(sources.map((file) => [file.path, new Set(importsOf(file))]))
+  const imports = importsAmong(files)
   const pairs = [...imports].flatMap(([path, targets]) =>
     [...targets]
       .filter((target) => path !== target && imports.get(target)?.has(path) === true)
@@ -24,6 +23,16 @@ export function cycleViolations(files: readonly SourceFile[]): readonly string[]
     .filter((cycle) => cycle.length > cycleFilesMax)
     .map((cycle) => `${cycle[0]}: it is in a cycle of ${cycle.length} files, over the limit of ${cycleFilesMax}`)
   return [...pairs, ...large]
+}
+
+/** Returns the number of files in the largest cycle. */
+export function largestCycleOf(files: readonly SourceFile[]): number {
+  return Math.max(...cyclesOf(importsAmong(files)).map((cycle) => cycle.length))
+}
+
+function importsAmong(files: readonly SourceFile[]): Imports {
+  const sources = files.filter(({ path }) => path.startsWith('src/'))
+  return new Map(sources.map((file) => [file.path, new Set(importsOf(file))]))
 }
 
 /** Returns the strongly connected components of the graph, by Tarjan's algorithm. */

@@ -5,6 +5,7 @@
  * repository and on the site. So does the reference of the commands, since `--help` prints the same text.
  */
 import { posix } from 'node:path'
+import { sourceFiles } from './source-files.ts'
 
 const onlyInRepository: readonly string[] = [
   ...['ARCHITECTURE.md', 'CONTRIBUTING.md', 'bench/', 'scripts/', 'site/', 'src/', 'test/'],
@@ -30,6 +31,13 @@ export function packagedText(path: string, text: string): string {
   return text.replace(codeOrLink, (whole, words: string, link: string | undefined) =>
     link === undefined || isPackaged(targetOf(path, link)) ? whole : words,
   )
+}
+
+/** Counts the words of the manual in the package, without the course and the lab. */
+export function packagedWordsIn(root: string): number {
+  return sourceFiles(root, ['docs'], ['.md'])
+    .filter(({ path }) => isPackaged(path) && !/^docs\/(?:course|lab)\//.test(path))
+    .reduce((sum, { text }) => sum + (text.match(/\S+/g)?.length ?? 0), 0)
 }
 
 function targetOf(path: string, link: string): string {

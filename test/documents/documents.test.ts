@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import { describe, it } from 'node:test'
+import { packagedWordsIn } from '../../scripts/packaged-pages.ts'
 import { generatedPages } from '../../scripts/reference/pages.ts'
 import { sourceFiles } from '../../scripts/source-files.ts'
 import { root } from '../../scripts/tools.ts'
@@ -31,6 +32,11 @@ for (const [path, wordsMax] of [
   it(`${path} has under ${wordsMax} words`, () => {
     assert.ok(readFileSync(join(root, path), 'utf8').split(/\s+/).length < wordsMax)
   })
+
+it('the manual in the package has at most 165,000 words, without the course and the lab', () => {
+  const words = packagedWordsIn(root)
+  assert.ok(words > 50_000 && words <= 165_000, `${words} words`)
+})
 
 describe('the generated reference', () => {
   for (const [path, rewrite] of Object.entries(generatedPages))
