@@ -40,7 +40,7 @@ const revealedPlace = signal<string | undefined>(undefined)
 const changesMade = signal(0)
 const silenceMsMax = 4_000
 let openRequests = 0
-let silence: number | undefined
+let silence: ReturnType<typeof setTimeout> | undefined
 
 const place = computed(() => JSON.stringify([currentView(), parameter('id')]))
 // Fields are hidden again as soon as the operator turns to something else.
@@ -90,7 +90,7 @@ export function useQuery<Name extends keyof Operations>(
   useLayoutEffect(() => {
     if (input === undefined) return undefined
     const left = new AbortController()
-    let timer: number | undefined
+    let timer: ReturnType<typeof setTimeout> | undefined
     const poll = async (isFirst: boolean): Promise<void> => {
       try {
         if (isFirst || !document.hidden) setAnswer({ key, result: await ask(name, input, left.signal) })
