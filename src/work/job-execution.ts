@@ -1,9 +1,14 @@
 /**
- * The member's side of one execution of a run: a job that exchanges messages with its thread.
+ * Supervises one *execution* of a durable run: one call of its function, on a thread, by the worker that has claimed
+ * the run. This class is the worker's end of the conversation with that thread. It forwards the thread's reports, such
+ * as step results, to the code that stores them (`runs/execute/execution-relay.ts`), and sends messages and
+ * cancellations back. A *job* in this file is the task that the thread was given (`RunJob`), and not a run in a queue.
  *
- * If the thread misses a step's time limit or a cancellation, the job is abandoned, which ends a thread that is stuck.
- * The run is then suspended and due at once, and its next execution deals with the timeout or the cancellation. If
- * another job blocks the thread, the run is lost instead, so that its step keeps the attempt.
+ * It is also a watchdog, because code that blocks its thread cannot enforce its own time limits. If the thread does not
+ * react to a step's timeout or to a cancellation, the job is abandoned, which ends a stuck thread. The run is then
+ * reported as suspended and due at once, and its next execution deals with the timeout or the cancellation. If another
+ * job is what blocks the thread, the execution is reported as lost instead, so that the step does not use up an
+ * attempt.
  */
 import { encode } from '../base/codec/codec.ts'
 import { settlesWithin } from '../kernel/sleep.ts'
@@ -38,7 +43,10 @@ import {
 
 /** The time in which a run that is already cancelled must get a thread, load its module and replay its journal. */
 const cancelledReplayMsMax = 30_000
-/** A body that computes keeps its thread from answering, and must not keep a caller that cancels waiting. */
+/**
+ * The longest wait for the thread to confirm that it has seen all messages. A step that computes keeps its thread from
+ * answering, and must not delay a caller that cancels the run.
+ */
 const catchUpMsMax = 200
 
 export interface RunJob {
@@ -47,11 +55,14 @@ export interface RunJob {
   abandon(): void
   /** Returns true if no thread had taken the job, and then none will. */
   withdraw(): boolean
-  /** The thread has kept the run's function. */
+  /** Called if the thread has kept the suspended function in memory, so that it can continue without a replay. */
   onWarm?(): void
   /** The function has a `once` step, and has reached it on a thread that other functions use too. */
   onOnceStep?(): void
-  /** The thread has missed a time limit. Unless another job is to blame, which ends this one, `onOwnFault` follows. */
+  /**
+   * Called when the thread has missed a time limit. If another job is blocking the thread, this job is ended. Otherwise
+   * `onOwnFault` is called.
+   */
   onStuck(onOwnFault: () => void): void
 }
 
@@ -174,7 +185,7 @@ export class JobExecution implements Execution, PoolRun {
   }
 
   drain(): void {
-    // A run that has had to wait for a thread would begin too late.
+    // The worker is shutting down. A run that is still waiting for a thread would begin too late, so it is given back.
     if (this.#problem !== undefined && this.withdraw()) this.#events.onEnd(dueAtOnce([]))
     else this.#tell({ kind: 'drain' })
   }
@@ -291,13 +302,17 @@ export class JobExecution implements Execution, PoolRun {
     return { ...end, wakeAtMs: Math.min(end.wakeAtMs ?? Infinity, this.#deadlineAtMs) }
   }
 
-  /** Gives the job up unless the thread clears the timer in time. */
+  /**
+   * Abandons the job unless the thread reacts within `withinMs`, which clears the timer. The execution then ends with
+   * `otherwise()`.
+   */
   #expect(timer: string, withinMs: number, otherwise: () => ExecutionEnd): void {
     const timeout = new SteppedTimeout(this.#clock, withinMs, () =>
       this.#job.onStuck(() => {
         if (this.#isEnded || this.#timers?.has(timer) !== true) return
         this.abandon()
-        // A cleanup or another attempt must not overtake the stuck code, whose thread gets this long before it is ended.
+        // A cleanup or another attempt must not overlap the stuck code. So report the end only after its thread has had
+        // time to be terminated.
         if (timer === 'cancel' || timer === attemptTimerId)
           this.#clock.after(overtimeMs * 1.25, () => this.#events.onEnd(otherwise()))
         else this.#events.onEnd(otherwise())

@@ -1,4 +1,13 @@
-/** Counts runs against the limits of one queue or group while a claim chooses them. */
+/**
+ * Enforces the concurrency limit and the rate limit of one queue, or of one group within a queue, while the store
+ * chooses the runs for a worker's claim (`queue-choice.ts`).
+ *
+ * A budget begins with the stored counts, and adds each run that the claim chooses, so that one claim of many runs
+ * cannot exceed a limit. It lasts only for that claim.
+ *
+ * Some runs already *have a slot* under the concurrency limit, such as one whose worker died. Such a run has to wait
+ * only for the running runs. Any other run also has to leave those slots free.
+ */
 import type { Rate, RecentStarts, RunFacts, RunState } from '../../platform/run-store.ts'
 import type { Candidate } from './lines.ts'
 import { nextStartAtMs } from './rate.ts'
@@ -31,7 +40,10 @@ export class Budget {
     return this.rate !== undefined || this.concurrency < Infinity
   }
 
-  /** Undefined if another run may begin now. */
+  /**
+   * Undefined if another run may begin now. Otherwise the time when the rate allows one, or `never` if a slot must
+   * become free first.
+   */
   blockedUntil(hasSlot: boolean): Wake | undefined {
     if (this.#slotsUsed(hasSlot) >= this.concurrency) return never
     const rateMs = this.rate && nextStartAtMs(this.#starts, this.rate, this.#clockMs, this.#taken)

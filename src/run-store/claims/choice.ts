@@ -1,6 +1,12 @@
 /**
- * The choice of a claim, by the rules at `Offer`. SQLite calls it inside its transaction, and the store on ordered keys
- * commits its result on conditions. PostgreSQL has the same rules in SQL.
+ * Chooses which runs a worker gets when it asks for work. The request is a *claim*, and its `Offer` says how many runs
+ * the worker wants and which it can execute. This is the point at which a ready job becomes a running one.
+ *
+ * The queues take turns, and give one run each until the offer is filled. `queue-choice.ts` chooses within a queue. The
+ * full rules are in the comment on `Offer` (`src/platform/run-store.ts`).
+ *
+ * The choice only reads. The SQLite store calls it inside its transaction. The store on ordered keys, which etcd uses,
+ * commits the result on conditions. PostgreSQL has the same rules in SQL.
  */
 import type { Offer, Rate } from '../../platform/run-store.ts'
 import type { Candidate } from './lines.ts'
@@ -12,13 +18,13 @@ export interface Choice<Run extends Candidate> {
   readonly runs: readonly Chosen<Run>[]
   /** The queues that were looked at. */
   readonly queues: readonly QueueChoice<Run>[]
-  /** Complete only if there are fewer runs than were asked for. */
+  /** When time alone may make another run available. Complete only if there are fewer runs than were asked for. */
   readonly wake: Wake
   /** As in `Claimed`. */
   readonly hasMetLimits: boolean
 }
 
-/** What a claim adds to one rate. */
+/** How many starts a claim adds to the rate limit of one queue or group. */
 export interface CountedStarts {
   readonly queue: string
   readonly group: string

@@ -1,12 +1,17 @@
 /**
- * Merges the lines of a queue during one claim. A line's stored place is the earliest that it can have, so only the first
- * line of each lane has to be read, and a line whose group has had a turn meanwhile moves back when it comes up.
+ * Goes through the waiting jobs of one queue in the order in which a claim must consider them (`queue-choice.ts`). The
+ * jobs are stored in *lines*, each with one group and priority, and the lines are grouped into *lanes* (`lines.ts`).
+ * This is a lazy merge of those lines, so a claim reads little of a long queue.
+ *
+ * Groups are served fairly: when a group gets a run, it has had its *turn*, and its lines move to the back. A line's
+ * stored position may not reflect the latest turn, but it is the earliest that the line can have. So only the first
+ * line of each lane has to be read. When a line comes up whose group has had a turn meanwhile, it is moved back.
  */
 import { firstNotBefore } from '../../base/binary-search.ts'
 import { ageOf, type Candidate, compareLines, type Lane, type Line, lineIdOf, type Turn } from './lines.ts'
 import type { QueueSource } from './source.ts'
 
-/** A line without the runs that the claim has dealt with. */
+/** A claim's position in one line. It is past the runs that the claim has already dealt with. */
 export interface Cursor<Run> {
   line: Line
   /** `head` and `behind` are unset until the head is read. */
@@ -26,7 +31,10 @@ export class LineOrder<Run extends Candidate> {
   readonly #addedGroups = new Set<string>()
   readonly #turns = new Map<string, Turn>()
 
-  /** A lane that is served but no longer wanted gives only the lines that `addGroup` asks for. */
+  /**
+   * @param isServed - whether the lane's runs count for this claim, because this worker or another takes them.
+   * @param isWanted - whether to keep reading the lane. Other served lanes give only the lines that `addGroup` adds.
+   */
   constructor(queue: QueueSource<Run>, isServed: (lane: Lane) => boolean, isWanted: (lane: Lane) => boolean) {
     this.#queue = queue
     this.#isServed = isServed
@@ -66,7 +74,7 @@ export class LineOrder<Run extends Candidate> {
     this.putBack(cursor)
   }
 
-  /** Adds all served lines of a group. False if that was done before. */
+  /** Adds the group's lines from all served lanes. Returns false if that was done before. */
   addGroup(group: string): boolean {
     if (this.#addedGroups.has(group)) return false
     this.#addedGroups.add(group)

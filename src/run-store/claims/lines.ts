@@ -1,8 +1,16 @@
 /**
- * Where a run waits for a claim, and in which order.
+ * Defines how the run store arranges the runs that wait for a worker, and in which order workers get them. The
+ * arrangement lets a claim (a worker's request for runs) skip whole sets of runs that it cannot take, without reading
+ * each one.
  *
- * A *lane* has the runs of one queue, module and route, so a worker can take all of them or none. A *line* has the runs
- * of a lane with one group, priority and state, by age. If its *head* cannot begin, no run behind it can.
+ * - A *lane* has the runs of one queue, module and route. A route is a label that restricts which workers may take a
+ *   run. So a worker can take either all runs of a lane, or none.
+ * - A *line* has the runs of a lane with one group, priority and state, oldest first. Its first run is its *head*. If
+ *   the head cannot begin, no run behind it can.
+ *
+ * Lines are ordered by priority. Within a priority, they are ordered by the age of their head or by the last time that
+ * their group was served, whichever is later, so that groups take turns.
+ *
  * PostgreSQL divides a lane further, by priority and state (`src/engines/postgres/runs/lanes-sql.ts`).
  */
 import { compareCodePoints } from '../../base/text.ts'
@@ -48,12 +56,12 @@ export function isInLine({ state, dueMs }: RunFacts): boolean {
   return state === 'ready' || (state === 'waiting' && dueMs !== undefined)
 }
 
-/** Whether the run may count for a limit. */
+/** Whether the run may occupy a slot under a concurrency limit. */
 export function isHolder({ state, isInterrupted, keepsSlot }: RunFacts): boolean {
   return state === 'running' || isInterrupted === true || keepsSlot === true
 }
 
-/** The facts as a reader gets them. */
+/** The facts as a reader gets them: a waiting run whose time has come is shown as ready, without a write. */
 export function factsAt(facts: RunFacts, nowMs: number): RunFacts {
   return facts.state === 'waiting' && (facts.dueMs ?? Infinity) <= nowMs ? { ...facts, state: 'ready' } : facts
 }
@@ -80,7 +88,9 @@ export function isAmong(among: Among, name: string): boolean {
   return 'only' in among ? among.only.includes(name) : !among.except.includes(name)
 }
 
-/** The order of the runs that have a slot. */
+/**
+ * The order of the runs that already have a slot in their queue, such as interrupted ones. Turns do not apply to them.
+ */
 export function compareRuns(left: Candidate, right: Candidate): number {
   return lineOf(left.facts).priority - lineOf(right.facts).priority || compareAges(ageOf(left), ageOf(right))
 }

@@ -1,4 +1,13 @@
-/** The places under the limits of queues that one claim leaves to the scopes of `Offer.others`. */
+/**
+ * Keeps a queue's order fair when its jobs need different workers. Suppose that a queue runs one job at a time, and its
+ * oldest job belongs to a work that only another worker serves. The worker that is claiming must not take the free slot
+ * for a younger job of its own.
+ *
+ * So a claim leaves *places* under the queue's limits to the jobs of other live workers, which `Offer.others` lists.
+ * This class counts how many places those workers can still use. That is their number of free slots, so that busy
+ * workers do not leave the queue idle. Workers that run no job of this queue usually get one place even so, or their
+ * jobs could starve. The exact rules are at `Offer` (`src/platform/run-store.ts`).
+ */
 import type { Offer } from '../../platform/run-store.ts'
 import { type Candidate, isInScope, type Lane } from './lines.ts'
 import type { ClaimSource, LaneCount } from './source.ts'

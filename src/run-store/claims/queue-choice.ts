@@ -1,4 +1,13 @@
-/** Chooses the runs of one queue for a claim, by the rules at `Offer`. */
+/**
+ * Chooses the next runs of one queue for a *claim*, a worker's request for runs (`choice.ts`). This is where a queue's
+ * pause, priorities, fairness between groups, and concurrency and rate limits take effect. The full rules are in the
+ * comment on `Offer` (`src/platform/run-store.ts`).
+ *
+ * The runs that already *have a slot* under the queue's concurrency limit come first, such as those whose worker died.
+ * The others follow in the order of their *lines*, each of which has the runs of one group and priority (`lines.ts`). A
+ * run that only other workers can execute is not chosen, but it uses up its share of the limits, so that later runs do
+ * not overtake it (`other-workers.ts`).
+ */
 import type { Offer, Rate, RunFacts } from '../../platform/run-store.ts'
 import { Budget } from './budget.ts'
 import { type Cursor, LineOrder } from './line-order.ts'
@@ -28,7 +37,10 @@ export interface Chosen<Run> {
   readonly groupRate: Rate | undefined
 }
 
-/** Leaves each claim room for its own turns and for those of other workers. A sequence need not be whole. */
+/**
+ * The turns that one claim gives to groups are numbered from the store's version in these steps, so they sort before
+ * the turns of the next claim. A sequence need not be a whole number.
+ */
 const sequenceStep = 2 ** -12
 
 export function isLimited({ state, hasGroupLimits }: QueueSource<Candidate>): boolean {
@@ -37,7 +49,10 @@ export function isLimited({ state, hasGroupLimits }: QueueSource<Candidate>): bo
 
 export class QueueChoice<Run extends Candidate> {
   readonly queue: QueueSource<Run>
-  /** Lines from which no offer gets a run until then, or until a write changes them, their group or the limits. */
+  /**
+   * The lines from which no worker can get a run until their `wake`, or until a write changes them, their group or the
+   * limits.
+   */
   readonly blockedLines: { readonly line: Line; readonly wake: Wake }[] = []
   wake: Wake = never
   /** Whether all lanes of the offer in this queue are blocked until `wake`, once the claim is written. */
@@ -75,7 +90,10 @@ export class QueueChoice<Run extends Candidate> {
     this.isBlocked = !this.#dependsOnWorkers
   }
 
-  /** Interrupted runs that no live worker can execute must not stop the whole queue. */
+  /**
+   * Stops counting the slots of interrupted runs that no live worker can execute. They would otherwise block the whole
+   * queue.
+   */
   #lendSlots(): void {
     const budget = this.#budgetOf(wholeQueue)
     if (budget.concurrency === Infinity) return
@@ -111,7 +129,8 @@ export class QueueChoice<Run extends Candidate> {
       if (!this.#lineAdmits(cursor)) continue
       if (!this.#queueAdmits(false)) return
       const { line } = cursor
-      // Workers without a free slot may have an earlier run of this group.
+      // Another worker's lane may have an earlier run of this group, even if that worker has no free slot. Add the
+      // group's lines, and choose again.
       if (this.#offer.others.length > 0 && this.#groupBudgetOf(line)?.isLimited && order.addGroup(line.group)) {
         order.putBack(cursor)
         continue
@@ -149,7 +168,9 @@ export class QueueChoice<Run extends Candidate> {
     return wake === undefined
   }
 
-  /** Yields the run, and then the borrowers to which it gives a slot. */
+  /**
+   * Yields the run. If it now keeps a slot (`keepSlot`), this also yields its descendants that can borrow that slot.
+   */
   *#choose(run: Run, line: LineName, turn: Turn | undefined): Generator<Chosen<Run>, void> {
     const keepsSlot = this.#willKeepSlot(run)
     const ofQueue = this.#budgetOf(wholeQueue)
@@ -164,7 +185,10 @@ export class QueueChoice<Run extends Candidate> {
       yield* this.#runsWithSlot(this.queue.borrowersOf(run.key).toSorted(compareRuns))
   }
 
-  /** Leaves a run to other workers. False if it takes no place under the queue's limits. */
+  /**
+   * Leaves a run to other workers, and counts it against the limits. Returns false if those workers are too busy for it
+   * to count against the queue's.
+   */
   #leave(run: Run, line: LineName): boolean {
     const keepsSlot = this.#willKeepSlot(run)
     this.#dependsOnWorkers = true
@@ -193,7 +217,7 @@ export class QueueChoice<Run extends Candidate> {
     return isInScope(this.#offer, lane)
   }
 
-  /** Without limits, the runs of other workers take nothing from this one. */
+  /** Whether the lane's runs matter to this claim. Those of other workers do only if the queue has limits to share. */
   #isServed(lane: Lane): boolean {
     return this.#isOwn(lane) || (this.#isLimited && this.#others.serve(lane))
   }

@@ -1,4 +1,10 @@
-/** What a store keeps of a queue beside its runs, and how a `QueueChange` changes it. */
+/**
+ * The settings that the run store keeps for a queue: its limits, and until when it is paused or held. Every claim of a
+ * worker reads them to decide whether the queue may give it jobs. These functions apply a `QueueChange` to them.
+ *
+ * A *pause* is what a user asks for. A *hold* has the same effect, but is set internally for a short time while the
+ * queue is emptied. They are separate, so that the end of one does not end the other.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { GroupLimits, NamedLimits, QueueChange, QueueLimits, QueueSettings } from '../../platform/run-store.ts'
 

@@ -1,6 +1,9 @@
 /**
- * Limits the number of starts in a sliding window. To keep the log short, the starts within one slice of the window are
- * merged and get the time of the latest. This can delay a start, but never exceeds the rate.
+ * Implements the rate limit of a queue or a group: at most `calls` jobs may start within any `perMs`. The store keeps a
+ * log of the recent starts, checks it when a worker claims jobs, and adds the claimed ones.
+ *
+ * To keep the log short, the starts within one slice of the window are merged, and get the time of the latest. This can
+ * delay a start a little, but never exceeds the rate.
  */
 import type { Rate, RecentStarts } from '../../platform/run-store.ts'
 

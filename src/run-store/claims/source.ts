@@ -1,4 +1,12 @@
-/** What the choice of a claim reads from a store. All of it is from one moment, and the choice changes none of it. */
+/**
+ * The interface through which `choice.ts` reads a run store when it chooses the runs for a worker's claim. Stores
+ * implement it on their own tables, and so share one algorithm. All answers must come from one snapshot, and the choice
+ * changes nothing.
+ *
+ * `lines.ts` defines *lanes* and *lines*, the sets in which runs wait. A run *has a slot* if it already counts against
+ * its queue's concurrency limit without running. That is so if it was *interrupted*, for example by the death of its
+ * worker, or if it keeps or borrows a slot under `keepSlot`.
+ */
 import type { GroupLimits, RecentStarts } from '../../platform/run-store.ts'
 import type { Candidate, Lane, Line } from './lines.ts'
 import type { QueueState } from './queue-state.ts'
@@ -8,11 +16,11 @@ export const wholeQueue = ''
 
 /** A store, as one offer sees it. Iterators are read only as far as needed. */
 export interface ClaimSource<Run extends Candidate> {
-  /** The time by the clock of the rates. */
+  /** The current time by the store's own clock, which rate limits use. */
   readonly clockMs: number
   /** Greater than in all earlier claims. */
   readonly version: number
-  /** The queues that may have a run for the offer, from the first after `afterQueue` and around. */
+  /** The queues that may have a run for the offer. They begin with the first after `afterQueue`, and wrap around. */
   queues(): Iterable<QueueSource<Run>>
   runningOf(module: string): readonly LaneCount[]
 }
@@ -31,9 +39,12 @@ export interface QueueSource<Run extends Candidate> {
    * It may include runs whose older rows have a slot only for their keys.
    */
   runsWithSlot(): Iterable<Run>
-  /** The runs in the queue's lines that have this lender. */
+  /** The waiting or ready runs of the queue that may borrow the slot of the run with this key. */
   borrowersOf(key: string): readonly Run[]
-  /** Each iterator has lines of one wanted lane, in the order of `compareLines`. It may leave out parked lines. */
+  /**
+   * Each iterator has lines of one wanted lane, in the order of `compareLines`. It may leave out lines that are known
+   * to be blocked (`QueueChoice.blockedLines`).
+   */
   lines(isWanted: (lane: Lane) => boolean): readonly Iterator<Line, void>[]
   linesOf(group: string): Iterable<Line>
   runsOf(line: Line): Iterator<Run, void>
@@ -45,7 +56,9 @@ export interface LaneCount extends Lane {
   readonly count: number
 }
 
-/** An exempt run counts only as `kept`. */
+/**
+ * The runs that count against a concurrency limit. A run that is exempt from its queue's limits counts only as `kept`.
+ */
 export interface Holders {
   running: number
   /** The interrupted runs that are ready. */

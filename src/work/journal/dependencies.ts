@@ -1,6 +1,14 @@
 /**
- * What only a replay can tell the judge: which steps may have built on which. A journal has the order of outcomes, but
- * neither the branches of the function nor the options of its steps.
+ * Describes which steps of a run may have built on which others. When a run fails or is cancelled, `journal-judge.ts`
+ * needs this to decide whether another attempt or a retry is safe.
+ *
+ * The stored journal cannot tell. It has the order of the steps' outcomes, but neither the function's concurrent
+ * branches nor the options of its steps. So the code that replays the function collects this information, in the types
+ * of this file.
+ *
+ * A function *asks for* a step when it calls `step()`, and steps are numbered in that order. A step may depend on
+ * another if it was asked for after the function got that one's outcome, unless they are in different *branches* of one
+ * *scope*, such as a `step.all` or a `step.race`. An *undo* is a function that takes a step back.
  */
 import type { StepIdentity } from '../model/journal.ts'
 import type { UndoLedger } from './undo-ledger.ts'
@@ -33,7 +41,7 @@ export interface EndedStep extends AskedStep {
 }
 
 export interface FailedStep extends EndedStep {
-  /** The step was cancelled, or left as a straggler, because a concurrent step had failed. */
+  /** The step was cancelled, or left running, because a concurrent step had failed. */
   readonly isCollateral: boolean
   /** For a call: its child has succeeded, was never started, or can continue where it was cancelled. */
   readonly isResumable: boolean
@@ -52,7 +60,7 @@ export interface Failure {
   readonly hasEarlierEffect: boolean
   /** How many steps the function has asked for in all. */
   readonly askedCount: number
-  /** A rehearsal has shown that no step depends on the failures. */
+  /** A trial replay has shown that no step depends on the failures. */
   readonly isIndependent: boolean
   readonly areCleanupsDeclared: boolean
 }

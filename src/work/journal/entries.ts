@@ -1,4 +1,11 @@
-/** Questions about single entries of a journal, and the ids that connect the entries of one step. */
+/**
+ * Small functions about the entries of a *journal*, the log in which a durable run records its steps so that it can be
+ * replayed after a wait or a crash.
+ *
+ * One step can have several entries, for example for a failed attempt and for its result. They share an id, which
+ * consists of the step's type, its name, and its *occurrence*: how many such steps came before it. A *note* is an entry
+ * of the kind `undo`. It is bookkeeping about undos and retries, and not an outcome that the function gets.
+ */
 import type { Entry, StepIdentity, UndoNote } from '../model/journal.ts'
 
 /** An entry whose value may be stored elsewhere. */
@@ -34,8 +41,9 @@ export function isOfFunction(entry: EntryWith): boolean {
 }
 
 /**
- * The name under which the outcome of a call arrives, and under which the run awaits and cancels it. It is the child's key,
- * with the call's number if it has one. No key of a run ends like that.
+ * The name under which the outcome of a `step.call` arrives in the parent's inbox, and under which the parent awaits
+ * and cancels the call. It is the child's key, followed by the call's number if it has one. No run's key has such an
+ * ending.
  */
 export function outcomeKeyOf({ key, callNumber }: { readonly key: string; readonly callNumber?: number }): string {
   return callNumber === undefined ? key : `${key}/@${callNumber}`

@@ -1,10 +1,17 @@
 /**
- * Decides whether a run may continue. An attempt, a retry and a fork all keep some records and repeat the rest, and all
- * have one rule: no kept record may have been undone, or depend on one that was.
+ * Decides whether it is safe to continue a run that has failed or was cancelled.
  *
- * The judge finds the first objection, and `objection-rules.ts` says what that means for each action. Only a replay knows the
- * dependencies between steps, so the judge is asked as an execution ends, and its verdict is stored. A later retry or fork
- * starts from that verdict and the journal.
+ * There are three ways to continue: an automatic attempt, a retry that a user asks for, and a fork. Each keeps some of
+ * the recorded step results, and executes the other steps again. That can go wrong. Suppose that a run charges a card,
+ * fails to ship, and refunds the charge in a `catch` block. A retry that kept the charge's result would ship for free.
+ * So all three have one rule: no kept step may have been undone, or depend on one that was.
+ *
+ * These functions, the *judge*, return the first *objection* under that rule. `objection-rules.ts` says what each
+ * objection means for each way to continue.
+ *
+ * Only a replay of the function knows the dependencies between steps (`dependencies.ts`). So the judge is asked when an
+ * execution ends, and its *verdict* is stored with the run. A later retry or fork starts from that verdict and the
+ * journal.
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { decodeCopy } from '../../base/codec/codec.ts'
@@ -38,9 +45,12 @@ export interface Continuation {
   readonly objection: Objection | undefined
   /** The steps that run again because they were undone. */
   readonly undone: readonly StepIdentity[]
-  /** The steps that run again only if the journal notes them. */
+  /**
+   * The steps whose records are void, for example because they followed an undone step. They run again only if the
+   * journal has a note `voided` for them.
+   */
   readonly voided: readonly StepIdentity[]
-  /** Those of `voided` that need a new key although they have no result. */
+  /** Those of `voided` that need a new idempotency key although they have no result. */
   readonly renewed: readonly StepIdentity[]
 }
 
@@ -49,11 +59,14 @@ type StoredEnd = RetryVerdict & Pick<Outcome, 'kind'>
 const nothingRepeated = { undone: [], voided: [], renewed: [] } as const
 
 /**
- * Another attempt repeats the step whose error was thrown, and every other failure on which no later step depends. Steps
- * that do depend on the failure, as in a `catch` or `finally` block, may have undone the steps before it. If there are no
- * such earlier steps, the attempt begins afresh, and the cleanup may run again under new keys.
+ * Judges a function that has thrown, and lists the steps that another attempt repeats. Those are the step whose error
+ * was thrown, and every other failed step on which no later step depends.
  *
- * If the function declares its cleanups, only the steps of `step.cleanup` count as such. Other successes are kept.
+ * A step that depends on the failure, as in a `catch` or `finally` block, counts as a *cleanup*, and may have undone
+ * the steps before it. That is an objection, unless no earlier step has an effect. In that case the attempt starts from
+ * the beginning, and the cleanup may run again under new idempotency keys.
+ *
+ * If the function declares its cleanups, only the steps in `step.cleanup` count as such. Other successes are kept.
  */
 export function judgeFailure(failure: Failure): NextAttempt {
   const { cause, failures, successes, askedCount, isIndependent, areCleanupsDeclared } = failure
@@ -93,7 +106,10 @@ function objectionToRepeating(
   return undefined
 }
 
-/** As after a failure, a `step.cleanup` may have undone any earlier effect. If a retry keeps none, the cleanup may run again. */
+/**
+ * Judges a cancelled run. As after a failure, a `step.cleanup` may have undone any earlier effect. If a retry would
+ * keep no such effect, the cleanup may simply run again.
+ */
 export function judgeCancellation(cancellation: Cancellation, dependencies: Dependencies): Continuation {
   const { from, cleanups } = cancellation
   const afterUndos = judgeUndos(dependencies, from)
@@ -112,8 +128,9 @@ function objectionToResuming({ firstEffect, unresumableChild, isDeadline }: Canc
 }
 
 /**
- * An undone step runs again under a new key. The steps that the function asked for after its result are void. They begin
- * again too, unless one has an effect that stays, or may have, and is not repeatable.
+ * Judges a run that has undone steps. An undone step runs again under a new idempotency key. The steps that the
+ * function asked for after its result are *void*, and run again too. It is an objection if one of those has an effect
+ * that remains, or may have, and is not marked `repeatable`.
  * @param from - how many steps the function had asked for before its failure. A retry does not ask for the later ones.
  */
 export function judgeUndos(dependencies: Dependencies, from: number): Continuation {
@@ -140,7 +157,10 @@ export function judgeUndos(dependencies: Dependencies, from: number): Continuati
   return { objection: undefined, undone: [...own], voided, renewed }
 }
 
-/** The undos of one scope count all or none. With only some steps repeated, an undone branch could win its race. */
+/**
+ * The steps that were undone after the failure. If one step of a scope such as `step.race` is among them, all undone
+ * steps of that scope are. With only some of them repeated, an undone branch could win its race.
+ */
 function undoneSince({ undone }: UndoneSteps, from: number): UndoneEffect[] {
   const late = [...undone].flatMap(([effect, undoneAt]) => (undoneAt >= from ? effect : []))
   const units = new Set(late.map((effect) => effect.scope ?? effect))
@@ -165,7 +185,8 @@ function objectionAmongUndone(
 function reasonAgainstVoiding(follower: Follower, dependencies: Dependencies): Objection['reason'] | undefined {
   const { isKept, isRepeatable } = follower
   if (!isKept && !isUnknown(follower, dependencies)) return undefined
-  // The old key could return what was built on the undone step, and a new key could double the effect.
+  // The step may have taken effect. Repeating it under its old idempotency key could return a result that was built on
+  // the undone step, and a new key could double the effect.
   if (!isKept && !isRepeatable) return 'unknown'
   // A cleanup can run again, unless it may have released something that the repeated steps need.
   if (isCleanupEffect(follower)) return dependencies.keepsEffectBefore(follower.step) ? 'cleanup' : undefined
@@ -180,7 +201,10 @@ function isCleanupEffect({ step }: Follower): boolean {
   return step.isCleanup && hasEffect(step.identity)
 }
 
-/** What no replay has judged when an end is stored: a step was given up or run by hand, or the run was ended in the middle of its undos. */
+/**
+ * The objections that no replay has seen when the run's end is stored: an undo was waived or passed to another run, an
+ * operator has run or waived a skipped step, or the run was ended without its code in the middle of its undos.
+ */
 export function judgeEnd({ entries, ledger }: JournalView, isWithoutCode: boolean): Objection | undefined {
   if (ledger.givenUp !== undefined) return objectionTo(ledger.givenUp, 'given-up')
   if (ledger.skips.settled !== undefined) return objectionTo(ledger.skips.settled, 'skipped')
@@ -209,8 +233,8 @@ export function judgeRetry(
 }
 
 /**
- * A cleanup after a cancellation that no replay has judged, as when the run was then ended by force or met other code. A
- * replay that allows the retry notes the cleanup as `voided`.
+ * Finds a cleanup after a cancellation that no replay has judged, as when the run was then ended by force or met other
+ * code. A replay that allows the retry leaves a note `voided` for the cleanup.
  */
 function unjudgedCleanupIn(view: JournalView): Objection | undefined {
   const latest = view.sinceCancellation
@@ -307,7 +331,8 @@ function reactionAfter(view: JournalView, end: StoredEnd | undefined, kept: read
   const keptRecords = new Set(kept)
   const thrownIds = new Set(view.thrownIds)
   const failures = view.records.filter((record) => record.entry.kind === 'failed' && !keptRecords.has(record))
-  // A replay has judged the failures that ended the run. Only the author knows what has followed a caught one.
+  // A replay has judged the failures that ended the run. For a failure that the function has caught, only its author
+  // knows whether the later steps have undone anything.
   const thrown = end?.mayBeUndone === true ? failures.find(({ id }) => thrownIds.has(id)) : undefined
   const caught = failures.find(({ id, entry }) => !thrownIds.has(id) && isOwnFailure(entry))
   const causes = [plainCancellationIn(view), thrown, caught]

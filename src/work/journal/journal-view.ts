@@ -1,4 +1,10 @@
-/** What a stored journal means, for callers without the run's code. Each part is worked out when it is asked for. */
+/**
+ * Answers questions about a run from its stored *journal* (the log of its steps), without executing its code. For
+ * example: which children does it still await, which steps made it fail, and which undos are open? Operations such as
+ * cancel, retry and fork use this, since they may run in a process that does not have the function.
+ *
+ * Nothing is computed until it is asked for.
+ */
 import type { Entry } from '../model/journal.ts'
 import { type EntryWith, idOf, isNote, isOfFunction } from './entries.ts'
 import { type Recorded, recordsInForce, sinceRetry } from './retried-records.ts'
@@ -12,7 +18,7 @@ interface Call {
   isCancelled?: true
   /** The call is in `step.cleanup`, so no cancellation of the run reaches it. */
   readonly isCleanup?: true
-  /** The call has followed a step that was undone. */
+  /** The call came after a step that has been undone, so its result no longer counts. */
   isVoid?: true
   /** A retry makes the call again. That retry may have begun, and not have got to the call yet. */
   isRepeated?: boolean
@@ -61,7 +67,7 @@ export class JournalView<Each extends EntryWith = EntryWith> {
     return ids.toReversed()
   }
 
-  /** In the order of their roles. */
+  /** The children that a retry may call again: first the `needed` ones, then the `thrown`, then the `dropped`. */
   get children(): ReachedChild[] {
     const { calls, undoneKeys } = callsIn(this.entries)
     const children = new Map<string, ReachedChild>()

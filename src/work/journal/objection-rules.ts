@@ -1,6 +1,10 @@
 /**
- * What each objection of the judge means for an attempt, a retry and a fork, and how it is stored and worded.
- * `npm run reference` copies the table and its comments into the manual.
+ * Says whether a failed or cancelled run may continue, once `journal-judge.ts` has found an *objection*: a reason why
+ * keeping its recorded steps may be unsafe, such as that one of them has been undone. The table has a ruling for each
+ * objection and each way to continue: an automatic attempt, a user's retry, or a fork.
+ *
+ * The file also turns an objection into the fields that are stored with the run's end, and into a sentence for the
+ * user. `npm run reference` copies the table and its comments into the manual.
  */
 import type { RetryObstacle, RetryVerdict } from '../model/journal.ts'
 

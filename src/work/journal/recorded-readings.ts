@@ -1,4 +1,11 @@
-/** Which of the recorded times and random values still count. */
+/**
+ * Decides which recorded times and random values a replay or a fork reuses.
+ *
+ * A durable function may read the clock or draw random values between its steps. A replay must see the same values, so
+ * these *readings* are stored with the entries of the run's journal. They are grouped by *stretch*: the code that runs
+ * after the function gets one outcome, or after its start. If a step is repeated and gets a new outcome, the readings
+ * that followed the old one no longer count.
+ */
 import type { StretchRecord } from '../model/journal.ts'
 import { cancellationId, type EntryWith, idOf, isOfFunction } from './entries.ts'
 
@@ -20,8 +27,9 @@ export function stretchesInForce(journal: readonly EntryWith[]): Map<string, Str
 }
 
 /**
- * Gives the entries that a fork keeps the values from which their steps may have followed. The code after the last of them
- * reads new ones, so that the fork does not use an id that its source has drawn for the same purpose.
+ * Attaches the readings to the entries that a fork copies, since those steps may have used them. The code after the
+ * last copied entry reads new values, so that the fork does not reuse a random id that its source has drawn for the
+ * same purpose.
  */
 export function withReadingsOfFork<Each extends EntryWith>(kept: readonly Each[], journal: readonly Each[]): Each[] {
   const stretches = stretchesInForce(journal)

@@ -1,4 +1,14 @@
-/** What retries mean: which records of a journal still count, and which steps get new keys. */
+/**
+ * Works out which entries of a run's *journal*, the log of its steps, still count after the run has been retried.
+ *
+ * A retry deletes nothing from the journal: it appends an entry `retried`. But a replay that saw the old failure would
+ * only fail again. So `recordsInForce` reads the journal from the start, and leaves out what each retry has superseded:
+ * the failures, the cancellation, and the steps that were undone. The remaining *records* are what a replay gives to
+ * the function, and the other steps are executed again.
+ *
+ * A step that had succeeded and must run again needs a new idempotency key, or an outside service would take it for a
+ * duplicate. `KeyEvents` reports those steps.
+ */
 import type { Entry, StepIdentity, UndoNote } from '../model/journal.ts'
 import { cancellationId, type EntryWith, idOf, isOfFunction } from './entries.ts'
 
@@ -10,7 +20,7 @@ export interface Recorded {
   readonly name: string
   readonly entry: Replayable
   readonly position: number
-  /** The code need not ask for it: for example, it cleaned up after a failure that has been retried. */
+  /** A replay need not ask for this step, for example because it cleaned up after a failure that has been retried. */
   isOptional: boolean
   /** It is optional because a failure or a cancellation before it has been retried. */
   isCleanup: boolean
@@ -18,7 +28,7 @@ export interface Recorded {
   isSkippable?: true
   /** It was asked for in reaction to a failure that has been retried, as in a `catch` block. */
   isReaction?: true
-  /** A retry has dropped an earlier outcome, so the function may not get as far as its `reached` says. */
+  /** A retry has dropped an earlier outcome, so a replay may not get as far as the entry's field `reached` says. */
   followsRetried?: true
   isTaken: boolean
 }
@@ -40,8 +50,8 @@ export function isCoveredByRetry(journal: readonly Entry[], step: StepIdentity):
 }
 
 /**
- * The `child` entries before the latest retry of a failure or cancellation, and the time of that retry. Automatic
- * attempts do not count as retries.
+ * The starts of children that came before the latest retry of a failure or cancellation, and the time of that retry.
+ * Automatic attempts do not count as retries.
  */
 export interface RetriedCalls {
   readonly entries: ReadonlySet<Entry>
@@ -110,7 +120,10 @@ export function recordsInForce(journal: readonly Entry[], events?: KeyEvents): R
   return records
 }
 
-/** An undo that an operator has repeated succeeds in the place of its failure. Returns false if it had not failed. */
+/**
+ * An operator has repeated a failed undo, and it has succeeded. This replaces the record of its failure with the
+ * success. Returns false if there is no such failure.
+ */
 function replaceFailure(records: Recorded[], id: string, value: Uint8Array): boolean {
   const index = records.findLastIndex((record) => record.id === id)
   const record = records[index]
@@ -174,7 +187,10 @@ function afterRetry(
   return kept
 }
 
-/** A failed scope throws after its undos, so a step that follows such an undo also reacts to the failure. */
+/**
+ * Marks the steps that were asked for in reaction to the retried failure. A failed `step.all` or `step.race` throws
+ * only after its undos, so a step that follows such an undo is a reaction too.
+ */
 function markReactions(
   records: readonly Recorded[],
   retriedIds: ReadonlySet<string>,
@@ -190,7 +206,10 @@ function markReactions(
   }
 }
 
-/** The undos that follow the failure at `from`, end the journal or are of void steps, and the steps that they have undone. */
+/**
+ * The ids of the undos that the retry supersedes, and of the steps that they have undone. Those are the undos that
+ * follow the failure at `from`, that end the journal, or that belong to void steps.
+ */
 function undoneIdsOf(records: readonly Recorded[], from: number, voidedIds: ReadonlySet<string>): ReadonlySet<string> {
   const ids = new Set<string>()
   const lastOther = records.findLastIndex(({ entry }) => !('undoes' in entry))

@@ -1,8 +1,11 @@
 /**
- * Tells from a journal alone which steps a cancellation has skipped, and what an operator has done about them.
+ * Keeps track of the steps that a run did not execute because it was cancelled, and of what an operator has done about
+ * them. It needs only the run's journal, and is part of the `UndoLedger`.
  *
- * Such a step may be a refund in `catch`, or the next mail of a loop that swallows its errors. Only a person can tell, so the
- * run owes them all as one item. A retry continues the cancelled code, so it ends that debt.
+ * After a cancellation, ordinary steps no longer begin. A skipped step may be important, like a refund in a `catch`
+ * block. Or it may be unwanted, like the next mail of a loop that swallows its errors. Only a person can tell. So the
+ * run lists all of them as one item that it *owes*, and an operator either runs or waives them. A retry continues the
+ * cancelled code, so it clears the list.
  */
 import type { StepEntry, StepIdentity } from '../model/journal.ts'
 import { type EntryWith, identityOf, idOf } from './entries.ts'

@@ -1,4 +1,12 @@
-/** Tells from a journal alone, without the run's code, which steps have an undo that has not been done. */
+/**
+ * Works out which steps of a run could still have to be undone. An *undo* is a function that takes a step back if the
+ * run fails or is cancelled, like a compensation in a saga. It is *open* from the moment that its step may have taken
+ * effect until the undo has succeeded or is given up. An open undo that should have run is *owed*, and is listed for an
+ * operator.
+ *
+ * The ledger is built from the run's journal (the log of its steps) alone, entry by entry. So a process without the
+ * run's code can also list what the run owes.
+ */
 import type { Entry, StepIdentity, UndoNote } from '../model/journal.ts'
 import { type EntryWith, identityOf, idOf } from './entries.ts'
 import { recordsInForce, sinceRetry } from './retried-records.ts'
@@ -20,7 +28,10 @@ export interface OpenUndo<Value = Uint8Array> {
   readonly isDue?: true
 }
 
-/** The subject of the note that a run's first point of no return leaves. No step has this name. */
+/**
+ * A point of no return is a step after which earlier steps are no longer undone. A run's first one leaves a note about
+ * this placeholder, whose name no real step has.
+ */
 export const pointOfNoReturn: StepIdentity = { type: 'step', name: '', occurrence: 0 }
 
 export class UndoLedger<Value = Uint8Array> {
@@ -32,7 +43,7 @@ export class UndoLedger<Value = Uint8Array> {
   readonly doubtful = new Set<string>()
   /** The ids of the steps without a result whose body may still run. They stay owed until an operator settles them. */
   readonly overdue = new Set<string>()
-  /** The ids of the steps whose scope has ended without their undo, because its code lacked that. */
+  /** The ids of the steps whose undo was due when their branch ended, but was missing from the code that ran. */
   readonly skipped = new Set<string>()
   /** The ids of the steps whose undo has begun again after an attempt that left no record, since the last retry. */
   readonly restarted = new Set<string>()
@@ -47,7 +58,8 @@ export class UndoLedger<Value = Uint8Array> {
   constructor(journal: readonly EntryWith<Value>[]) {
     for (const entry of journal) this.add(entry)
     if (this.#errors.size === 0) return
-    // A forced retry drops the record of a failed undo, and goes on with its step.
+    // An undo's error counts only while its record is in force. A forced retry drops that record, and continues with
+    // the step.
     const inForce = recordsInForce(journal as readonly Entry[]).map(({ entry }) => entry)
     const failed = new Set([...inForce, ...sinceRetry(journal)].map((entry) => entry.kind === 'failed' && entry.undoes))
     for (const id of this.#errors.keys()) if (!failed.has(id)) this.#errors.delete(id)

@@ -1,9 +1,14 @@
 /**
- * Offers the run store this worker's free slots for one scope. The store chooses the runs. A slot that becomes free is
- * offered at once, also while a claim is unanswered, so that it shares a commit with the outcome that has freed it.
+ * The loop by which a worker asks for jobs. It sends the run store a *claim* with an *offer*, which says how many free
+ * slots the worker has and which runs it can take. The store chooses the runs within the limits of their queues, and
+ * makes this worker their owner. `../runs/claim/owned-runs.ts` then executes them.
  *
- * A claimer knows only whether another claim may be worthwhile. After a claim that has left slots free, it waits until
- * the store, a timer or the end of one of its own jobs says so.
+ * A worker has one claimer for each *scope*: one module, with some of its queues and routes. (A route is a label on a
+ * run that restricts which workers may take it.)
+ *
+ * A claimer only decides when another claim is worthwhile. A slot that becomes free is offered at once, even while a
+ * claim is unanswered, so that the new claim shares a commit with the outcome that freed the slot. After a claim that
+ * has left slots free, the claimer waits until the store reports new work, a timer fires, or one of its own jobs ends.
  */
 import { reportAs } from '../../base/background-errors.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -27,7 +32,10 @@ const retryMsMin = 10
 const retryMsMax = 1_000
 /** How often a claimer checks whether it can take runs again that it had to leave. */
 const obstacleRetryMs = 200
-/** Claims begin with `serve`, so a new worker may still turn out to be a call of `workOff`. */
+/**
+ * For this long, a new worker behaves as if it were short-lived. Claims begin with `serve`, and the program may be
+ * about to call `workOff`.
+ */
 const undecidedMs = 2_000
 
 interface Terms {
@@ -52,7 +60,7 @@ export class Claimer {
   /** The offer of the latest claim, until that is answered. */
   #unanswered: Offer | undefined
   #cancelTimer: Cancel | undefined
-  /** A signal is costly, so one serves all waits for the store until a wait has to be cut short. */
+  /** Aborts the wait for the store. A signal is costly to create, so it is reused until a wait has to be cut short. */
   #waits = signalSource()
   #isWaitingForStore = false
   #retryAtMs = Infinity
@@ -61,21 +69,24 @@ export class Claimer {
   /** A job has ended since the latest claim was sent. */
   #hasJobEnded = false
   #lastQueue = ''
-  /** The queues that the latest offer has left out, because they fill too much of the table. */
+  /** The queues that the latest offer has left out, because their jobs already fill their share of the `RunTable`. */
   #fullQueues: readonly string[] = []
   /**
-   * Where slots set no bound, a claim takes one run more than the last has got. Otherwise the first worker to hear of a
-   * burst would take all of it. It is 0 after a lone run.
+   * How many runs the last claim got, or 0 if it left none behind. A worker with unlimited slots and with peers asks
+   * for only one more than that. Otherwise the first worker to hear of a burst would take all of it.
    */
   #lastCount = 0
-  /** The other runs have left slots free, so offers include those that have not fitted a call of `workOff`. */
+  /**
+   * Whether offers include the runs that were too long for a whole call of `workOff`. Those come last, so this is set
+   * only after a claim without them has left slots free.
+   */
   #isLastTurn = false
   readonly #createdAtMs: number
   #failures = 0
   #isSearching = false
   readonly #refusedRoutes = new Set<string>()
 
-  /** @param claimSoon - has `claimIfDue` called. */
+  /** @param claimSoon - asks the `QueueServer` to call `claimIfDue` soon. */
   constructor(context: RunContext, table: RunTable, claimSoon: () => void) {
     this.#context = context
     this.#table = table
@@ -99,7 +110,7 @@ export class Claimer {
     return this.#retryAtMs
   }
 
-  /** The end of a job may make room under the limits of its queue. */
+  /** Called when this worker has a free slot again. If a job has ended, its queue's limits may also admit another. */
   onRoom(jobModule: string | undefined): void {
     this.#hasJobEnded ||= jobModule === this.#terms?.scope.module
     if (this.#mayFindRun || this.#hasRoomForFullQueue()) this.#wake()
@@ -134,7 +145,10 @@ export class Claimer {
     return true
   }
 
-  /** The store cannot say when an awaited run is next, so a claimer polls while claims are paused. */
+  /**
+   * While the process shuts down, it claims only the runs that it is awaiting (`ClaimPause`). The store cannot report
+   * when one of those is next in its queue, so the claimer polls.
+   */
   async #claimAwaited(terms: Terms): Promise<void> {
     const { module, queue } = terms.scope
     const onError = reportAs(this.#context.member, 'find awaited runs', anyOutage)
@@ -154,7 +168,8 @@ export class Claimer {
   ): Offer {
     const { member, workerKey, offer: code } = this.#context
     const unfit = this.#table.unfitRoutesOf(module)
-    // Those runs keep their places only as runs of `others`, which lacks a member that was blocked.
+    // Runs that are left out for lack of time keep their positions only if `others` has a scope for them. `others`
+    // lacks this worker if its event loop was blocked, and the scope is then added below.
     const isMissing = unfit !== undefined && !others.some(({ workers }) => workers?.includes(member.address))
     const { runsMax, fullQueues, isAhead } = this.#table.roomFor(module, queue, { mayHold: true })
     this.#fullQueues = fullQueues
@@ -170,12 +185,13 @@ export class Claimer {
       whilePresent: workerKey,
       nowMs: member.clock.wallMs(),
       runsMax: wanted,
-      // A lone run fills a claim for one. This worker would then claim again and wake another, both in vain.
+      // A claim for one run is full even if that was the only run. This asks the store to say so, or this worker would
+      // claim again and wake another, both in vain.
       hasMoreRoom: wanted === 1 && runsMax > 1,
       afterQueue: this.#lastQueue,
       others: isMissing ? [...others, { module, queues, routes, slots: runsMax }] : others,
       label: labelOf(version, isAhead),
-      // A job that may be held has not begun, and must not count as if it had.
+      // A marked claim stores that the job has steps. A prefetched job may never begin, so it must not be marked.
       marked: isAhead ? [] : (code.workOf(module, queue)?.withSteps ?? []),
       isAhead,
       isFollowUp: this.#unanswered !== undefined && !this.#hasNewTerms,
@@ -209,7 +225,7 @@ export class Claimer {
     const isFull = !hasLeftRoom(offer, claimed)
     if (!isFull && this.#beginsLastTurn(offer)) return this.#wake()
     this.#isOutOfWork = isUnlimited === true && !isFull && retryInMs > 0
-    // Only an ordinary claim makes the store tell this worker of new runs.
+    // After a claim that prefetches, the store does not report new runs to this worker. An ordinary claim must follow.
     if (isFull || offer.isAhead === true || this.#mayFindRun) this.#wake()
     // A store may answer from memory, and must not keep the event loop from turning.
     else if (retryInMs <= 0) this.#context.member.clock.soon(() => this.#wake())

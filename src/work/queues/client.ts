@@ -1,4 +1,13 @@
-/** Declares, steers and describes queues. It works on the engine alone, so it needs no live worker. */
+/**
+ * Implements `system.queue` and the `Queue` handle, with which a program sets a queue's limits, pauses it, counts its
+ * jobs, and retries or removes them. A start also comes here, to turn a queue's path into its id and to check the right
+ * to add jobs.
+ *
+ * A queue has no process of its own. Its jobs are runs that name its id, and the run store enforces its limits whenever
+ * a worker claims jobs. So everything here works on the engine alone, and needs no live worker.
+ *
+ * To *declare* a queue is to store the limits that the program has given for it.
+ */
 import { isUnexpected } from '../../base/background-errors.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { chunksFrom } from '../../base/chunks.ts'
@@ -137,7 +146,10 @@ const opened = new WeakMap<object, Opened>()
 
 export class Queues {
   readonly #parts: Parts
-  /** Each lookup returns a new `Resource`, so a queue that was destroyed meanwhile is registered again. */
+  /**
+   * The queues that this process has registered for listing. Each lookup returns a new `Resource`, so a queue that was
+   * destroyed meanwhile is registered again.
+   */
   readonly #entered = new WeakSet<Resource>()
   /** The latest declaration of each queue, while it is being stored. */
   readonly #declaring = new Map<ResourceTarget, Declaration>()
@@ -274,8 +286,8 @@ export class Queues {
   }
 
   /**
-   * A worker must be able to start while the directory's server is silent, so it asks that only for a new queue.
-   * Undefined if the queue is new, or cached.
+   * Finds an existing queue in the engine, without asking the server of the directory that has its path. A worker must
+   * be able to start while that server does not answer. Undefined if the queue is new, or cached.
    */
   async #findStored(path: string, use: ResourceUse, options: RunCallOptions): Promise<Resource | undefined> {
     const { member, resources } = this.#parts
@@ -595,13 +607,13 @@ export async function countsWithOwner(
   return owner === undefined ? counts : { ...counts, owner: memberOf(owner as Address) }
 }
 
-/** If the queue keeps no job, any worker that takes jobs from it will do. */
+/** A live worker for the module of the queue's latest job. If the queue has no job, any worker that takes its jobs. */
 async function workerOfLatestJob(engine: Engine, queue: string): Promise<Address | undefined> {
   const [latest] = await engine.runs.find({ queue }, { by: 'atMs', isReversed: true, runsMax: 1 })
   return await anyWorkerOf(engine, latest?.facts.module, queue)
 }
 
-/** Infinity for a pause without an end. @throws CardumenError `option-invalid`. */
+/** @throws CardumenError `option-invalid`. */
 function checkPause({ forMs, untilMs }: QueuePauseOptions): void {
   if (forMs !== undefined && untilMs !== undefined)
     throw new CardumenError('option-invalid', 'Give a pause either "forMs" or "untilMs", not both.')

@@ -1,6 +1,10 @@
 /**
- * The limits that the defaults of a work give a queue. They follow the work's current release, until `system.queue` or another
- * work changes them. The row `declared-limits/ID` says which of these has set the limits of a queue.
+ * Writes the limits of a queue, such as its concurrency, and settles conflicts between the two places that can set
+ * them: a call of `system.queue`, and the defaults of a work (a set of durable functions).
+ *
+ * Limits from a work's defaults follow its current release, so a deployment changes them and a rollback restores them.
+ * Workers call `review` for that (`../runs/code/declarer.ts`). This lasts until `system.queue` or another work changes
+ * the limits. The row `declared-limits/ID`, the *origin*, says who has set them, and what they were before.
  */
 import { equalBytes } from '../../base/bytes.ts'
 import { attempt } from '../../base/thrown.ts'
@@ -33,7 +37,10 @@ const replaced = 'replaced'
 export class DeclaredLimits {
   readonly #member: Member
   readonly #engine: Engine
-  /** The queues that may have got their first limits in a call that then failed. Its repetition recalls the held jobs. */
+  /**
+   * When a queue gets its first limits, workers must give back the jobs that they have prefetched. These are the queues
+   * for which that may still be due after a failed call, so that the next call does it.
+   */
   readonly #unrecalled = new Set<string>()
   #isInUse = false
 
@@ -48,7 +55,8 @@ export class DeclaredLimits {
     const mayOverride = this.#isInUse && !isSameLimits(named, {})
     const entry = mayOverride ? await this.#engine.get(prefix + queue) : undefined
     const value = encodeRow([replaced])
-    // This comes first, since `review` reads in the other order.
+    // Mark the origin as replaced before changing the limits. `review` reads them in the opposite order, so it cannot
+    // see the new limits with the old origin.
     if (entry !== undefined && !equalBytes(entry.value, value)) await this.#engine.put(entry.key, value)
     const stored = await this.#limitsOf(queue)
     await this.#change(queue, stored, changedLimits(stored ?? {}, named))
@@ -79,7 +87,10 @@ export class DeclaredLimits {
     return await this.#change(queue, stored, next.limits)
   }
 
-  /** `review` writes the origin before the limits, so one that is under way shows as a difference between them. */
+  /**
+   * Whether the queue may still have the limits of a release that is gone. `review` writes the origin before the
+   * limits, so a review that is under way shows as a difference between the two.
+   */
   async awaitsReview(queue: string, reviewer: Reviewer): Promise<boolean> {
     const entry = await this.#engine.get(prefix + queue)
     const origin = entry && attempt(() => decodeRow(entry) as Origin)
@@ -135,7 +146,7 @@ async function originAfter(
       if ((await review.standingOf(own)) === 'newer') return 'unchanged'
       return limits === undefined ? 'withdrawn' : origin
     case 'restrains':
-      // The jobs that are left keep their limits, unless the withdrawn release had raised those.
+      // The jobs that are left in the queue keep the limits of the release that is gone, unless it had raised them.
       if (own === undefined || (await review.standingOf(own)) !== 'withdrawn') return 'unchanged'
       return { ...own, limits: stricterOf(own.limits, limits ?? own.before) }
   }

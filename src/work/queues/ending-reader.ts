@@ -1,4 +1,10 @@
-/** Reads the endings of a queue ahead of their consumer, which may be slower than the store keeps them. */
+/**
+ * Implements the stream behind `queue.endings()`, which tells a program of each job of the queue that ends.
+ *
+ * The run store keeps these *endings* only for a short time, and the consumer may be slow. So the reader fetches them
+ * in the background, and buffers a limited number. A consumer that falls further behind than that can miss endings, and
+ * then gets the error `compacted`.
+ */
 import { CardumenError, recoverWith } from '../../base/cardumen-error.ts'
 import { linkedSignal, type Signal } from '../../base/signal.ts'
 import { asError } from '../../base/thrown.ts'
@@ -36,7 +42,7 @@ export class EndingReader {
     void this.#readAhead()
   }
 
-  /** A failure follows the endings before it, but a cancellation does not wait for them. */
+  /** Yields the buffered endings before it throws an error of the read. An aborted signal skips them. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Ending> {
     using stop = this.#stop
     try {

@@ -1,4 +1,10 @@
-/** Reads queues for tools. Unlike `Queue.describe`, a survey stops counting at a bound, and finds the oldest wait. */
+/**
+ * Reads the state of queues for the command line, the console and the recorded history: how many jobs are in each
+ * state, how long the oldest has waited, and what holds it up. It writes nothing.
+ *
+ * These tools must stay fast beside a backlog of any size. So a *survey* of a queue stops counting at a bound, whereas
+ * `Queue.describe` counts exactly.
+ */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import type { Address } from '../../base/identifiers.ts'
@@ -27,7 +33,7 @@ const watchedJobsMax = 32
 const backoffJobsMax = 256
 const lookEveryMs = 100
 const queuesSampledMax = 200
-/** A sample of the history counts the waiting jobs only in a system with fewer unfinished runs. */
+/** A sample for the history includes the waiting jobs only if the system has fewer unfinished runs than this. */
 const unfinishedRunsMax = 2_000
 /** With more ready and running runs, each queue is counted by itself, so that one backlog does not hide the others. */
 const activeRunsMax = 10_000
@@ -85,7 +91,7 @@ export async function* describeQueues(
       const counted = counts && (hasOwners ? await countsWithOwner(engine, queue.id, counts) : queueCountsOf(counts))
       return await describeQueue(engine, queue, counted, settings)
     })
-  // The exact count of a long queue may need all of its time limit.
+  // Long queues are counted one at a time, since an exact count may need all of its time limit.
   for (const some of chunksOf(known, known[0]?.counts === undefined ? 1 : queuesAtOnce))
     yield* await Promise.all(some.map(describe))
 }
@@ -97,7 +103,10 @@ interface KnownQueue {
   readonly settings: QueueSettings | undefined
 }
 
-/** The counts are exact. They are unset if the system has `jobsMax` runs to count for each queue, or more. */
+/**
+ * Counts the jobs of all queues in one query, and reads their settings in another. The counts are exact. They are unset
+ * if the system has too many runs for that: `jobsMax` times the number of queues, or more.
+ */
 async function readTogether(engine: Engine, queues: readonly ListedQueue[], jobsMax: number): Promise<KnownQueue[]> {
   if (queues.length === 0) return []
   const runsMax = queues.length * jobsMax
@@ -151,7 +160,7 @@ export function oldestReadyJobs(engine: Engine, queue: string, runsMax: number):
   return engine.runs.find({ queue, states: ['ready'] }, { by: 'dueMs', runsMax })
 }
 
-/** A job that keeps its place while it waits for another attempt. */
+/** A job that waits for its next attempt, and blocks the jobs behind it because they run one at a time. */
 export interface Backoff {
   readonly key: string
   /** Unset if it holds up the whole queue. */
@@ -184,7 +193,10 @@ export async function longestBackoffOf(engine: Engine, queue: QueueSurvey): Prom
   return { ...rest, key: entry.key, failure: run && (await retryingOf(engine, run))?.failure }
 }
 
-/** Whether a job runs within `ms`. One that is over between two looks shows by its end, or by having left the head of the queue. */
+/**
+ * Whether the queue runs a job within `ms`. This polls, so a short job may come and go between two reads. It is then
+ * noticed by its end, or because one of the oldest ready jobs has changed.
+ */
 export async function startsJobWithin(
   { engine, clock }: Reader,
   { id: queue }: ListedQueue,
@@ -230,7 +242,8 @@ export async function readQueueLevels({ engine, clock }: Reader): Promise<readon
     const own = await count({ queue: queue.id, states: activeStates }, activeJobsMax)
     const level = { ...levelOf(queue, own), unfinished: undefined }
     if (totalOf(own) < activeJobsMax) return level
-    // Behind older jobs, the recent ones are all still there.
+    // If older jobs are still ready, the recent ones are assumed to be waiting behind them. Their number then gives the
+    // rate of arrivals.
     const isBehind = own.some(({ state, firstDueMs = Infinity }) => state === 'ready' && firstDueMs < sinceMs)
     return {
       ...level,

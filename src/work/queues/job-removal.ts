@@ -1,7 +1,10 @@
 /**
- * Takes jobs out of a queue, a page at a time: one call of `empty`, `remove` or `clean`.
+ * Implements `queue.empty`, `queue.remove` and `queue.clean`, which take jobs out of a queue, a page at a time. A
+ * `Removal` serves one such call.
  *
- * A job is always cancelled before it is deleted, so that its callers, its parent and the stream of endings learn of it.
+ * A job that has not ended is always cancelled before it is deleted, so that its callers, its parent and the readers of
+ * `queue.endings()` learn of it. A job that a worker has claimed but not begun is *withdrawn*: the worker is asked to
+ * give it up (`../runs/state/withdrawals.ts`).
  */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import type { Member } from '../../kernel/member.ts'
@@ -72,7 +75,8 @@ export class Removal {
         return chosen
       })
       const beganAt = await this.#ask(() => engine.runs.latestVersion())
-      // Neither test is enough alone: clocks differ, and an old job may be written again.
+      // A job was queued before this call if its version or its start time says so. Neither test is enough alone:
+      // clocks differ, and an old job gets a new version when it is written again.
       const isMeant = (run: StoredRun): boolean =>
         isChosen(run) && (run.version <= beganAt || run.row.startedAtMs <= beganAtMs)
       for await (const entries of askedPages(
@@ -113,8 +117,9 @@ export class Removal {
   }
 
   /**
-   * Asks about the jobs that were running, of which few have yet to begin. This comes last, so that a worker that does not answer
-   * cannot make the call fail. Resolves to the keys of those that it has cancelled.
+   * Asks the workers about the jobs that the store showed as running, since a few of those may not have begun. This
+   * comes last, so that a worker that does not answer cannot make the call fail. Resolves to the keys of the jobs that
+   * it has cancelled.
    */
   async #withdrawLast(
     earlier: readonly StoredRun[],

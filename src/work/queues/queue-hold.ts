@@ -1,4 +1,9 @@
-/** Keeps the jobs of a queue from being claimed. The hold is short and renewed, so it ends soon after its member has died. */
+/**
+ * Keeps workers from claiming the jobs of a queue while `queue.empty` cancels them (`job-removal.ts`).
+ *
+ * This *hold* is separate from a user's pause, and works like a lease: it lasts a few seconds and is renewed. So the
+ * queue soon continues if the process that was emptying it dies.
+ */
 import { reportAs } from '../../base/background-errors.ts'
 import { engineOutage } from '../../base/temporary-errors.ts'
 import type { Member } from '../../kernel/member.ts'

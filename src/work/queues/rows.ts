@@ -1,4 +1,10 @@
-/** The run store has the jobs and settings of a queue. The engine's key `queues/ID` has its path. */
+/**
+ * Says where a queue is stored, and how its jobs are counted for `queue.describe()` and the tools.
+ *
+ * The run store has the queue's jobs and limits, under the queue's id. The engine's key `queues/ID` has its path, so
+ * that all queues can be listed. A job counts as `held` if a worker has prefetched it (`claimAhead`) and it waits there
+ * for a slot.
+ */
 import type { CountOrHeld } from '../runs/client.ts'
 import type { QueueCounts } from '../run-types.ts'
 

@@ -1,4 +1,11 @@
-/** Finds work for this member's free slots, with a claimer for each of its scopes. It does nothing until the member has code for runs. */
+/**
+ * Keeps a worker supplied with jobs. It works out which runs this member can take, and divides them into *scopes*: one
+ * module each, with some of its queues (`../runs/code/claim-scopes.ts`). Each scope gets a `Claimer`, which asks the
+ * run store for runs whenever the worker has free slots.
+ *
+ * The scopes are computed again whenever a worker joins, leaves or changes its code. A member that has no code for runs
+ * has no scopes, and sends no claims.
+ */
 import { isCardumenError } from '../../base/cardumen-error.ts'
 import { isTemporary } from '../../base/temporary-errors.ts'
 import { Wakeup } from '../../base/wakeup.ts'
@@ -15,12 +22,15 @@ export class QueueServer {
   readonly #queues: Queues
   /** The claimers by module and queue. Each outlives changes of its scope, and so remembers which queue is next. */
   #claimers = new Map<string, Claimer>()
-  /** The same claimers. When places are scarce they take turns, so the last to have claimed is at the end. */
+  /**
+   * The same claimers, in the order in which they may claim. One that has claimed moves to the end, so that they take
+   * turns when the worker is nearly full.
+   */
   #inTurn: readonly Claimer[] = []
   /** The new claimers that wait until the limits which this process has declared are stored. */
   readonly #awaitingLimits = new Set<Claimer>()
   readonly #claimDue = new Wakeup()
-  /** Some scope has no claimer yet, since the limits of its queues are being reviewed. */
+  /** Some scope has no claimer yet, because the limits of its queues must first be brought up to date. */
   #isHeld = false
   #isStarted = false
   #isClosed = false
@@ -93,7 +103,7 @@ export class QueueServer {
   async #awaitLimits(claimer: Claimer, declared: Promise<void>): Promise<void> {
     const { member } = this.#context
     const isWanted = (): boolean => !this.#isClosed && member.endError === undefined
-    // The program has been told of a declaration that can never be stored.
+    // Stop waiting for limits that can never be stored. The program has already been told of that error.
     const unlessFinal = (error: unknown): void => {
       if (!isCardumenError(error) || isTemporary(error)) throw error
     }
@@ -105,13 +115,14 @@ export class QueueServer {
   }
 
   /**
-   * Claims after the promises that are due now, so that one claim follows the outcomes of a turn, in their commit. The
-   * next turn of the event loop would be too late, since the engine may send those outcomes in this one.
+   * Claims in a microtask. One claim then offers all the slots that were freed in this turn of the event loop, and
+   * shares a commit with the outcomes that freed them. The next turn would be too late, since the engine may send those
+   * outcomes in this one.
    */
   #claimSoon(): void {
     if (this.#isStarted) return this.#claimDue.wake()
     this.#isStarted = true
-    // The clock keeps the loop out of the asynchronous context of its first caller.
+    // Starting from a timer keeps the loop out of the asynchronous context of its first caller.
     this.#context.member.clock.soon(() => void this.#claimUntilClosed())
   }
 

@@ -1,8 +1,17 @@
 /**
- * Starts durable runs, and finds, steers and awaits them by key.
+ * The caller's side of durable runs: it implements `system.runs` and the handle that a start returns. A *run* is one
+ * call of a durable function. It is stored under a key, so that it survives crashes. A job is a run with a queue, a
+ * delay or several attempts.
  *
- * Everything here works on the engine alone, so it needs no live owner. A member with a free slot claims a run in the commit
- * that starts or wakes it.
+ * A job's life begins here. `start` checks the call, and has `start/starter.ts` store it for a worker to claim. The
+ * other methods find runs by key, await their results, send them messages, and cancel, retry or delete them. All of
+ * this uses only the engine (the shared database), so no worker has to be alive.
+ *
+ * A program can also write a start or a message inside its own database transaction. Such a *staged write* is applied
+ * to the engine some time after that commit. So an operation here first applies the staged writes that concern its
+ * runs.
+ *
+ * The file also re-exports what other folders may use of this one.
  */
 import { showCallSite } from '../../base/call-site.ts'
 import { invalidOption, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
@@ -220,7 +229,7 @@ export interface DurableParts extends StartParts, Pick<ErasureParts, 'collectVal
   readonly warnings: StuckWarnings | undefined
   /** @throws CardumenError `transaction-refused` if the engine has no staging. */
   staged(this: void): Promise<StagedWrites>
-  /** The client of the system's current member. The default is this client. */
+  /** Returns the client of the current member, which changes when the process rejoins. Default: this client. */
   readonly latest?: () => DurableClient
   readonly gate?: () => MemberGate
 }
@@ -237,9 +246,12 @@ export class DurableClient implements Runs {
   readonly #endings: Endings
   /** By key, the latest message or trigger being sent. The next write for that key waits for it, to keep the order. */
   readonly #sending = new Map<string, { readonly turn: SendTurn; readonly ended: Promise<unknown> }>()
-  /** Settles when the latest start with a message has its key. */
+  /** Settles when the latest start that brings a message has decided on its run's key. */
   #keying: Promise<unknown> | undefined
-  /** By work or by `messageLineOf`, the latest call that waits for an asynchronous schema. Later calls wait for it, to keep the order. */
+  /**
+   * The latest call that waits for an asynchronous schema to check its input, by the work's URL or by `messageLineOf`.
+   * Later calls wait behind it, so that a slow check cannot reorder them.
+   */
   readonly #accepting = new Map<string, Promise<unknown>>()
   /** Set once this process has staged a write. */
   #staged: StagedWrites | undefined
@@ -290,7 +302,7 @@ export class DurableClient implements Runs {
     return run
   }
 
-  /** The calls of one line resolve in their order. */
+  /** Awaits a schema's check. Calls with the same `line` resolve in the order in which they were made. */
   #whenAccepted<Value>(
     line: string,
     asked: Request,
@@ -308,7 +320,7 @@ export class DurableClient implements Runs {
     return accepted
   }
 
-  /** The calls resolve in their order, so that their messages keep it. */
+  /** Decides the run's key before the start is sent. Calls resolve in order, so that their messages stay in order. */
   async #fixKey(plan: PlannedStart): Promise<Pick<PlannedStart, 'key' | 'isKeyDrawn' | 'startId'>> {
     const fixing = request(
       this.#parts.member,
@@ -332,7 +344,10 @@ export class DurableClient implements Runs {
     return await this.#store({ ...plan, isIdentified: true }, undefined, undefined)
   }
 
-  /** Starts a fork for a tool: at a step, or with a list of arguments for the run's first function, which keeps no step. */
+  /**
+   * Starts a fork for a tool. If `from` is a step's name, the fork restarts at that step. If it is a list of arguments,
+   * the fork calls the run's original function with them, and keeps no recorded step.
+   */
   async startAgain(
     source: string,
     from: string | readonly unknown[],
@@ -387,7 +402,7 @@ export class DurableClient implements Runs {
     return this.#handleOf(keyOfText(key)) as RunHandle<Result>
   }
 
-  /** Sends a message for a tool, which lacks its schema. */
+  /** Sends a message for a tool such as the command line, which does not have the message's schema. */
   sendManually(key: string, message: ManualMessage): Promise<SentMessage> {
     return sendManually(this.#parts, this.get(key), message)
   }
@@ -518,7 +533,10 @@ export class DurableClient implements Runs {
     }
   }
 
-  /** A handle always uses the system's current member. `start` is valid only on the member that staged it. */
+  /**
+   * A handle keeps working after the process rejoins, because it always uses the current member. `start` is the staged
+   * start, if there was one. Only the member that staged it can use it.
+   */
   #handleOf(key: string, runId?: string, start?: Staged): RunHandle {
     const gate = this.#gate
     const handle: RunHandle & { __proto__: object } = {
@@ -605,7 +623,7 @@ export class DurableClient implements Runs {
     const changeCommitted = async (rest: Options): Promise<true | Reason | UnchangedRun> => {
       const { committed } = this.#latest
       const held = await committed.apply(rest, [key])
-      // Without a run, the change means the one that a start behind a cleanup will create.
+      // No run has the key yet, but a staged start is waiting to create one. The change is meant for that run.
       const isAwaited = held.length > 0 && (await this.#latest.#parts.member.engine.runs.read([key])).length === 0
       if (isAwaited) await committed.untilApplied(held, rest)
       return await change(rest, isAwaited ? [] : held)
@@ -623,7 +641,10 @@ export class DurableClient implements Runs {
     return this.#parts.latest?.() ?? this
   }
 
-  /** `force` is the way to end the cleanup that holds up a start, so it leaves that start alone. */
+  /**
+   * A staged start may be waiting for this run's cleanup to free the key (`held`). An ordinary cancellation cancels
+   * that start too. `force` does not, since it is how a user ends the cleanup to let the start through.
+   */
   async #cancel(key: string, options: CancelOptions, held: readonly HeldStart[]): Promise<boolean> {
     checkOptionNames('cancel', options, ['descendants', 'force', ...changeOptionNames])
     const { descendants = false, force, signal, timeoutMs } = options
@@ -682,8 +703,9 @@ export class DurableClient implements Runs {
   }
 
   /**
-   * Calls `ask`, and applies the run's committed staged writes as needed: beforehand if this process has staged any,
-   * and otherwise only if the run is missing, or has ended and takes no message. Then it also waits for a start that is held up.
+   * Calls `ask`, and applies the run's committed staged writes only when that is needed. If this process has staged
+   * any, they are applied first. Otherwise they are applied only if `ask` finds the run missing or ended. In that case
+   * it also waits for a start that is blocked, and then asks again.
    */
   #withStaged<Answer>(key: string, guard: WriteGuard | undefined, ask: () => Promise<Answer>): Promise<Answer> {
     if (this.#parts.member.engine.staging === undefined) return ask()
@@ -764,8 +786,9 @@ export class DurableClient implements Runs {
   }
 
   /**
-   * Waits briefly for a run that this member is executing, which saves a watch. A longer run is watched after all, so
-   * that the caller is warned if it gets stuck.
+   * If this member is executing the run itself, waits briefly for the outcome in memory, which saves a watch on the
+   * store. Resolves to undefined for a longer run. The caller then watches the store, and is warned if the run gets
+   * stuck.
    */
   async #ownOutcome(key: string, runId: string | undefined): Promise<FinalState | undefined> {
     const { member, workers } = this.#parts
@@ -800,7 +823,7 @@ export class DurableClient implements Runs {
       if (turn.isStored === true) return
       let later: LaterMessages | undefined = messagesBehind(turn, guard)
       const mayPass = (stored: string): Promise<boolean> => {
-        // Only this message may pass the write that is held up.
+        // Only this message may overtake the blocked staged write, so later messages must not share its commit.
         later = undefined
         return this.#isForCleanup(stored, message)
       }
@@ -815,7 +838,10 @@ export class DurableClient implements Runs {
     await this.#inOrder(key, about('send to', key, options), store, message)
   }
 
-  /** A message that a cleanup waits for must pass the staged start which waits for that cleanup. */
+  /**
+   * Whether the run is being cancelled, and its cleanup waits for this message. The message must then overtake a staged
+   * start that waits for that cleanup, or neither could proceed.
+   */
   async #isForCleanup(key: string, { name }: Message): Promise<boolean> {
     const { member } = this.#parts
     const run = await readRun(member.engine, key)
@@ -849,7 +875,7 @@ export class DurableClient implements Runs {
     }
   }
 
-  /** Without `once`, it refuses only by throwing. */
+  /** Resolves to a `RefusedFork` only if `once` is set. Every other refusal is thrown. */
   async #fork(
     source: string,
     step: string,
@@ -918,7 +944,8 @@ export class DurableClient implements Runs {
       const mode = { skipsUnasked: options.skipUnasked === true, deadlineMs: options.deadlineMs }
       const exclusion = await retryRun(member, this.#endings, run, mode, guard, { ...check, unless })
       if (exclusion !== undefined) return leftOut(exclusion)
-      // If the run lacks a worker or is running, the retry has an effect only if it has adopted other code.
+      // The run has not failed: it is running, or only lacks a worker. The retry then has an effect only if it has
+      // announced this host's copy of the module, which gives workers other code.
       if (!hasFailed && (state.kind === 'running' || storedProblemOf({ state }) === undefined))
         return isAdopted || 'no-worker'
       const endsAgain = await (hasUndoneChild ? failsAgain(member, run.key) : endsAsBefore(member, run))
@@ -937,8 +964,9 @@ export class DurableClient implements Runs {
   }
 
   /**
-   * Why the run cannot continue; undefined if it can, or has ended.
-   * @param tellsOverdue - false leaves out that its work is overdue, which the list of problems says once for all runs.
+   * Says why the run cannot continue. Undefined if it can, or if it has ended.
+   * @param tellsOverdue - false omits the problem that no `workOff` call has come in time, which a listing reports once
+   * for all runs.
    */
   async problemOf({ state, module, job, pin }: Situation, tellsOverdue = true): Promise<string | undefined> {
     const { member, workers } = this.#parts
@@ -953,12 +981,15 @@ export class DurableClient implements Runs {
     return workers.withVersion(module, pin.version, job?.queue).length > 0 ? undefined : pinProblemOf(module, pin)
   }
 
-  /** Why no member can take runs of the module, from the queue with this id; undefined if one can, or comes on demand. */
+  /**
+   * Says why no member can take the module's runs from the queue with this id. Undefined if one can, or if workers come
+   * on demand (`system.workOff`).
+   */
   async problemOfModule(module: string, queue?: string): Promise<string | undefined> {
     return (await this.#workedOffMs(module)) === undefined ? await this.#lackOfWorkers(module, queue) : undefined
   }
 
-  /** Undefined if the module has a live worker, or is not worked off on demand. */
+  /** When `system.workOff` was last called for the module. Undefined if it has a live worker, or no recent call. */
   async #workedOffMs(module: string): Promise<number | undefined> {
     const { member, workers } = this.#parts
     await workers.start()
@@ -989,7 +1020,7 @@ function startedRun(handle: RunHandle & { isNew?: boolean }, isNew: boolean): St
   return handle as StartedRun
 }
 
-/** No URL of a work or a module begins with a space. */
+/** The key of a run's messages in `#accepting`. It begins with a space, so it cannot collide with a module's URL. */
 function messageLineOf(key: string): string {
   return ` ${key}`
 }

@@ -1,8 +1,9 @@
 /**
- * The time between the request to stop a process and the close of its member, in which a server answers its last requests.
+ * Decides which runs a worker may still claim while its process is shutting down. This is the time between the request
+ * to stop and the close of the member, in which a server answers its last requests.
  *
- * A run that begins now may be cut off, so the backlog is left to other workers. The exceptions are the runs whose
- * results this member awaits, and their children: a request needs them, and there may be no other worker.
+ * A run that begins now may be interrupted, so the backlog is left to other workers. The exceptions are the runs whose
+ * results this process is awaiting, and their descendants. A request needs them, and there may be no other worker.
  */
 import type { Counters } from '../../../base/counters.ts'
 import type { Engine } from '../../../platform/engine.ts'
@@ -17,9 +18,12 @@ const reachedRunsMax = 1_024
 export class ClaimPause {
   readonly #engine: Engine
   readonly #awaited: Counters
-  /** By awaited key, the form in which the lineage of a descendant has it. */
+  /** By the key of an awaited run, the hash under which its descendants list it (`../state/run-ancestors.ts`). */
   readonly #digests = new Map<string, string>()
-  /** The runs that were found below awaited ones. A shared child has no lineage that would tell. */
+  /**
+   * The descendants that a search from the awaited runs has found. A shared child does not list its ancestors, so it
+   * can only be recognised this way.
+   */
   readonly #reached = new Set<string>()
 
   constructor(engine: Engine, awaited: Counters) {
@@ -35,7 +39,10 @@ export class ClaimPause {
     return [...this.#awaited.keys()].some((awaited) => ancestors.has(this.#digestOf(awaited)))
   }
 
-  /** The queues in which only awaited runs of the module are ready. A claim cannot name its runs. */
+  /**
+   * The queues in which all ready runs of the module are awaited. A claim can name only queues, and not runs, so these
+   * are the queues from which the worker may claim.
+   */
   async openQueues(module: string): Promise<string[]> {
     const needed = (await this.#neededRuns()).filter(({ row }) => row.module === module && row.state.kind === 'ready')
     const open: string[] = []

@@ -1,4 +1,11 @@
-/** Releases the runs of an owner that executes them no longer: one that is gone, or this member as it closes. */
+/**
+ * Decides what becomes of a running run whose worker (its *owner*) no longer executes it, and writes that. Usually the
+ * run becomes ready again, so that another worker claims it and continues from its journal.
+ *
+ * There are two cases. If the owner has died, the oldest worker releases its runs (`upkeep.ts`), and the crash counts
+ * against each of them. If the owner closes in an orderly way, it hands them back itself (`owned-runs.ts`). A run that
+ * has been interrupted too often is stopped instead, and waits for an operator.
+ */
 import { type Address, memberOf } from '../../../base/identifiers.ts'
 import type { RunEntry } from '../../../platform/run-store.ts'
 import { takingOutOf } from '../control/bulk-changes.ts'
@@ -20,7 +27,7 @@ export async function releaseOrphan(context: RunContext, run: StoredRun, release
   if (await isWithdrawn(engine, run))
     return (await engine.transact(await takingOutOf(context, run, member.clock.wallMs()))).succeeded
   let row = released
-  // A cancelled run neither waits in its queue nor stays stopped.
+  // A cancelled run must clean up promptly, so it leaves its queue and becomes ready, even if it would have stopped.
   const wouldWait = row.job !== undefined || row.state.kind === 'stopped'
   if (wouldWait && (await isCancelAsked(engine, run.key)))
     row = { ...row, ...outOfQueue(row), state: enter.ready('requeue', member.clock.wallMs()) }
@@ -30,7 +37,10 @@ export async function releaseOrphan(context: RunContext, run: StoredRun, release
   return succeeded
 }
 
-/** The row of a run whose owner is gone. That counts against its limit of crashes, unless it was claimed ahead or comes from a backup. */
+/**
+ * The row of a run whose owner is gone. The loss counts against the run's limit of crashes, with two exceptions: the
+ * run was only prefetched (`claimAhead`), or the system was restored from a backup.
+ */
 export function orphanedRow(run: StoredRun, entry: RunEntry, isOfBackup: boolean, nowMs: number): RunRow {
   const { row } = run
   if (run.isAhead === true) return afterLostClaimAhead(run, writtenRowOf(entry))
@@ -58,8 +68,10 @@ export async function handedBackRow(
 }
 
 /**
- * A run that has had only the rest of a call of `workOff` goes first in the next, and so gets all of that. One that has
- * had a whole call goes behind all other work, unless its queue promises an order, and the third time it stops.
+ * The row of a run that a close has interrupted. It is special only if a time-limited call of `workOff` ran out:
+ * - A run that had only the rest of the call goes first in the next call, and so gets all of its time.
+ * - A run that had the whole call goes behind all other work, unless its queue guarantees an order. If that keeps
+ *   happening (three times by default), the run is stopped.
  */
 async function cutOffRow({ engine, member }: RunContext, before: RunRow, { call, isEnding }: CutOff): Promise<RunRow> {
   const row = { ...before, ...afterCutOff(before, call === undefined ? 'member' : 'call') }
@@ -69,7 +81,7 @@ async function cutOffRow({ engine, member }: RunContext, before: RunRow, { call,
   if (call === 'rest') return { ...row, state: interruptedState(row, Infinity) }
   if (isOutOfCalls(row)) {
     if (isEnding) return { ...row, cutOffs: { ...cutOffs, isFinal: true }, state: interruptedState(row) }
-    // The cleanup after a cancellation may fit, so it begins with a new count.
+    // If the run is cancelled later, its cleanup may be short enough for a call, so the count is reset.
     return { ...row, cutOffs: undefined, state: enter.stopped(nowMs, unfitTextOf(row), { mayCleanUp: true }) }
   }
   if (job !== undefined && (await isOneAtATime(engine, job))) return { ...row, state: interruptedState(row, Infinity) }

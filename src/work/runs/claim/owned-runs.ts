@@ -1,9 +1,19 @@
 /**
- * The runs that this member owns or is claiming. The table is bounded; runs that find no room stay in the store as ready.
+ * The table of the runs that this worker is executing. To *claim* a run is to become its owner in the run store, so
+ * that no other worker executes it. The table sends the claims, creates an `OwnedRun` (`../execute/owned-run.ts`) for
+ * each run that it gets, and gives unfinished runs back when the worker drains or closes.
  *
- * A run has a place and a slot before the write that makes this member its owner, and its function begins only after
- * that write. The write is a claim of the run store (`claim`), or a transaction in which this member would otherwise
- * make a run without a queue ready (`withClaims`). Only a run that is claimed ahead gets its slot later (`../code/held-job-reserve.ts`).
+ * A run needs two kinds of capacity, and both are reserved before the claim is written:
+ *
+ * - A *place* is an entry in this table. The table has a fixed size, and no single queue may fill it.
+ * - A *slot* is one unit of the concurrency with which the run's work is served.
+ *
+ * *Room* means that both are free. Runs for which there is no room stay ready in the store.
+ *
+ * There are two ways to claim. With `claim`, the store chooses the runs. With `withClaims`, this member takes a run
+ * without a queue in the same transaction that starts or wakes it. Either way, the function begins only after the
+ * commit. With the option `claimAhead`, a worker also prefetches runs, which are *held* until a slot is free
+ * (`../code/held-job-reserve.ts`).
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
@@ -50,12 +60,20 @@ import type { RunContext } from '../execute/run-record.ts'
 import { type Trial, Trials } from '../execute/trial.ts'
 
 const programsModule = workModuleOf(detachedWork)
-/** The run of a detached program only waits for a process on any host, so spreading a few gains nothing. */
+/**
+ * A member keeps this many runs before it leaves those of detached programs to other workers. Such a run only waits for
+ * a process on some host, so spreading a few gains nothing.
+ */
 const programRunsKeptMax = 64
 
-/** A queue may fill this many places per free place. So one queue takes at most 7/8, and several still leave room. */
+/**
+ * A queue may fill this many places for each place that stays free. So one queue takes at most 7/8 of the table, and
+ * several queues still leave places for others.
+ */
 const placesPerFreePlace = 7
-/** A longer journal is usually still in a thread's memory. */
+/**
+ * The most journal pages that are read while a claim commits. A longer journal is usually still in a thread's memory.
+ */
 const pagesReadEarlyMax = 16
 const handBackMsMax = 2_000
 
@@ -80,12 +98,15 @@ interface Reservation {
   claimedAs: number | undefined
   trial: Trial | undefined
   run: OwnedRun | undefined
-  /** A notification arrived before the reply to the claim. */
+  /** A notification that the run's inbox has changed arrived before the reply to the claim. */
   isInboxStale: boolean
   outcome: Promise<ToldOutcome | undefined> | undefined
 }
 
-/** The worker has given back a run with this route, and should claim no others like it until `isOver` says so. */
+/**
+ * The worker has given back a run that it cannot execute now. It should claim no others with the same route (the label
+ * that says which workers may take a run) until `isOver` returns true.
+ */
 export interface Refusal {
   readonly route: string
   isOver(): boolean
@@ -109,7 +130,7 @@ interface Batch {
 }
 
 export class RunTable implements OwnRuns {
-  /** Called when a slot or a place has become free, with the module if it was that of a queue's job. */
+  /** Called when a slot or a place has become free. `jobModule` is set if a job of a queue has freed its slot. */
   onRoom: ((jobModule?: string) => void) | undefined
   readonly #context: RunContext
   readonly #places = new Map<string, Reservation>()
@@ -149,12 +170,12 @@ export class RunTable implements OwnRuns {
     else this.onRoom?.()
   }
 
-  /** Whether this member neither has a run, nor watches the code of one that waits. */
+  /** Whether this member has no run, and no parked execution (`../execute/parked-executions.ts`). */
   get isEmpty(): boolean {
     return this.#places.size + this.#parked.size === 0
   }
 
-  /** How often a run has got a place. */
+  /** How many runs have entered the table so far. */
   get takenCount(): number {
     return this.#takenCount
   }
@@ -193,7 +214,7 @@ export class RunTable implements OwnRuns {
   /** How many runs a claim may take now. @param queue - one of the queues that it takes them from. */
   roomFor(module: string, queue: string | undefined, { mayHold = false } = {}): Room {
     const free = this.#freePlaces
-    // The runs of a module have no slots.
+    // Only a work has slots. For the runs of a plain module, `work` is undefined, and only the places set a limit.
     const work = this.#context.offer.workOf(module, queue)
     const ahead = mayHold && this.#mayHold ? work?.reserve?.room : undefined
     const isAhead = ahead !== undefined
@@ -256,7 +277,8 @@ export class RunTable implements OwnRuns {
     this.#promisedPlaces += runsMax
     let failure: unknown
     try {
-      // This is the first reaction to the answer, so all others find the runs in their places.
+      // This `await` is the first to resume when the store answers. So the runs are in the table before any other code
+      // that waits for `#openClaims` goes on.
       const claimed = await claiming
       if (claimed.runs.length > 0) {
         // The code is chosen after the claim, so that it is no older than the files from which these runs were started.
@@ -292,7 +314,8 @@ export class RunTable implements OwnRuns {
     const earlier = this.#places.get(key)
     const place = this.#reserve(key, batch.module, facts.isExempt ? undefined : facts.queue || undefined, batch.work)
     place.claimedAs = entry.version
-    // This member has just given the run up, or has lost it without noticing.
+    // The table may still have this run from an earlier claim, which this member has just given up or has lost without
+    // noticing. That execution must end before the new one begins.
     earlier?.run?.abandon()
     if (earlier !== undefined) recall(earlier)
     const code = earlier?.outcome?.then(() => batch.code) ?? batch.code
@@ -304,7 +327,11 @@ export class RunTable implements OwnRuns {
     place.outcome = this.#execute(key, place, admitted)
   }
 
-  /** Resolves to the run when it has a slot, or when it cannot simply be given back. Its owner then finds out why. */
+  /**
+   * Holds a prefetched run until it has a slot, and then resolves to it. If the run is recalled first, it is given
+   * back, and this resolves to undefined. If that write fails, it resolves to the run without a slot, and its
+   * `OwnedRun` finds out what has changed.
+   */
   async #hold(
     entry: ClaimedEntry,
     place: Reservation,
@@ -348,7 +375,10 @@ export class RunTable implements OwnRuns {
     return this.#examine(entry, before, place, run, batch)
   }
 
-  /** Refers a run that needs other code to that code, and puts a suspect on trial. */
+  /**
+   * Handles two unusual cases. A run that needs another version of the code is passed to the workers that have it. A
+   * run that is suspected of crashing its workers is put on trial (`../execute/trial.ts`).
+   */
   async #examine(
     entry: RunEntry,
     before: RunRow,
@@ -361,7 +391,8 @@ export class RunTable implements OwnRuns {
     const isUsual = workers.isUsual(before, run.code.version)
     const referredTo = isUsual ? undefined : await retry(() => workers.referralOf(before))
     if (referredTo !== undefined) {
-      // The others may know of a worker that this member has yet to hear of, and it would claim the run again at once.
+      // The run already had this route. The others may know of a worker that this member has yet to hear of. Until it
+      // does, it would claim the run again at once, so it avoids the route for a moment.
       if ([referredTo, suspectRouteOf(referredTo)].includes(facts.route))
         onRefused({ route: facts.route, isOver: () => true })
       return await this.#giveBack(entry, { referredTo })
@@ -383,7 +414,7 @@ export class RunTable implements OwnRuns {
     return undefined
   }
 
-  /** After a claim in doubt, gives back the runs that it may have got. */
+  /** If the answer to a claim was lost, this member may own runs that it does not know of. This gives them back. */
   async #returnUnknownRuns(offer: Offer): Promise<void> {
     const { runs } = this.#context.engine
     await runs.claim({ ...offer, runsMax: 0 })
@@ -408,7 +439,10 @@ export class RunTable implements OwnRuns {
     }
   }
 
-  /** Returns the row that claims the run, and reserves a place until it is known whether that row was written. */
+  /**
+   * Offers this member a run that a transaction is about to start or wake. If it takes the run, this returns the row
+   * that names it as the owner, and reserves a place until it is known whether that row was written.
+   */
   async #claimBeside(
     key: string,
     before: RunRow,
@@ -430,7 +464,7 @@ export class RunTable implements OwnRuns {
     const sentAtMs = member.clock.now()
     const isMarked = isDeclaredWithSteps(row, code)
     const claiming = this.#outcomeOfClaim(key, row, item, written).then((found) => {
-      // A row that was read after a write in doubt says itself whether it has steps.
+      // If the commit's answer was lost, the row was read back from the store, and its `hasSteps` is already right.
       return (
         found && { run: found.run, parts: found.parts, code, sentAtMs, isMarked: isMarked && found.run.row === row }
       )
@@ -440,8 +474,8 @@ export class RunTable implements OwnRuns {
   }
 
   /**
-   * A run is cheapest on the member that starts it. It is left to the worker that its key hashes to only if that worker
-   * has fewer than half as many runs as this member.
+   * Whether this member should execute a run that it starts, which is cheapest. It leaves the run to the worker that
+   * the key hashes to only if that worker has fewer than half as many runs as this member.
    */
   #mayKeep(key: string, { module, parent }: RunRow, item: InboxItem | undefined): boolean {
     const otherRuns = this.#places.size - Number(parent !== undefined)
@@ -460,12 +494,14 @@ export class RunTable implements OwnRuns {
     written: Promise<Written | undefined>,
   ): Promise<Pick<Executable, 'run' | 'parts'> | undefined> {
     const { member, engine, retry } = this.#context
-    // The inbox can be read during the commit: an earlier item fails the commit, and a later item sends a notification.
+    // The inbox can be read while the commit is under way. An item that came earlier fails the commit, and one that
+    // comes later sends a notification.
     const parts = item ? await partsWith(engine, key, row, item) : []
     const result = await written
     if (result !== undefined && result.wasInDoubt !== true)
       return result.succeeded ? { run: { key, row, version: result.version as number }, parts } : undefined
-    // Only another write keeps the write in doubt from committing later. No run has the part that this one deletes.
+    // The commit's answer was lost, and it could still take effect later. Only another write to the run rules that out.
+    // This one changes nothing, since it deletes a part that no run has.
     await retry(() => engine.transact(changeOfRun({ key, parts: [{ name: inboxPrefix }] })))
     const [entry] = await retry(() => engine.runs.read([key]))
     const run = entry?.facts.owner === member.address && entry.claim === undefined ? readableRunOf(entry) : undefined
@@ -552,7 +588,10 @@ export class RunTable implements OwnRuns {
     return this.#pause
   }
 
-  /** Also gives up the claimed runs that are not awaited, as soon as their running steps have finished. */
+  /**
+   * Begins the pause before a shutdown (`claim-pause.ts`). It also gives up the claimed runs that this process is not
+   * awaiting, as soon as their running steps have finished.
+   */
   pauseClaims(awaitedKeys: Counters): void {
     this.#pause = new ClaimPause(this.#context.engine, awaitedKeys)
     this.#giveUpStopped()
@@ -562,13 +601,19 @@ export class RunTable implements OwnRuns {
     this.#pause = undefined
   }
 
-  /** From now on, nothing begins that would fit only a later call of `workOff`. Call it again when the time has changed. */
+  /**
+   * Sets the time limit of a `workOff` call. From now on, work that needs more than the remaining time is left to a
+   * later call. Call this again when the limit has changed.
+   */
   limitTime(shortLife: ShortLife): void {
     this.#context.shortLife = shortLife
     for (const { run } of this.#places.values()) run?.onTimeLimited()
   }
 
-  /** The routes that an offer must leave out for lack of time. Undefined outside of `workOff`. Call it for every offer. */
+  /**
+   * The routes of the runs that need more time than this `workOff` call has left, which a claim must leave out.
+   * Undefined outside of `workOff`. Call it for every claim.
+   */
   unfitRoutesOf(module: string): readonly string[] | undefined {
     const { shortLife } = this.#context
     if (!this.#offeredModules.has(module)) {
@@ -588,7 +633,10 @@ export class RunTable implements OwnRuns {
     await this.#parked.drain()
   }
 
-  /** A run that has closed its member is not handed back. It counts as lost, or it could close one member after another. */
+  /**
+   * Notes the run whose own code has closed this member. It is not handed back, but counts as lost in a crash.
+   * Otherwise it could close one worker after another without ever being stopped.
+   */
   onClosedBy(key: string | undefined): void {
     this.#closerKey ??= key
   }
@@ -609,8 +657,9 @@ export class RunTable implements OwnRuns {
   }
 
   /**
-   * Makes the runs that `close` has left ready again. Call it once this member's threads have ended, so that no body on
-   * them runs beside its repetition. Where the engine does not answer in time, the runs count as lost.
+   * Makes the runs that `close` has aborted ready again. Call it once this member's threads have ended, so that no step
+   * still runs here while another worker repeats it. If the engine does not answer in time, the runs count as lost in a
+   * crash.
    */
   async handBack(): Promise<void> {
     const { member } = this.#context
@@ -643,8 +692,8 @@ export class RunTable implements OwnRuns {
 }
 
 /**
- * A short journal, the inbox, and an item that may not be stored yet. Undefined if the read fails; the owner then reads
- * again.
+ * Reads what the owner of a woken run needs first: the inbox, and the journal if it is short. It adds `item`, which may
+ * not be stored yet. Undefined if the read fails; the owner then reads again.
  */
 async function partsWith(
   engine: Engine,
@@ -671,7 +720,10 @@ function notify(place: Reservation): void {
   else place.run.notifyInboxChanged()
 }
 
-/** How many more jobs a queue may get. Each fills a place of its queue, and takes away a free place. */
+/**
+ * How many more jobs a queue may get if it fills `filled` places, and `free` places are free. It solves
+ * `filled + n <= placesPerFreePlace * (free - n)` for n, rounded up.
+ */
 function roomBeside(filled: number, free: number): number {
   return Math.ceil((placesPerFreePlace * free - filled) / (placesPerFreePlace + 1))
 }

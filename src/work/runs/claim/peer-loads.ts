@@ -1,4 +1,10 @@
-/** Counts the runs of other workers from time to time, so that a worker can tell whether it has more than its share. */
+/**
+ * Estimates how many runs the other workers are executing. A worker that starts a run without a queue normally executes
+ * it itself, but leaves it to a worker that is far less busy (`owned-runs.ts`).
+ *
+ * That decision is on the path of a start, so it must not wait for the engine. It uses cached counts, which are
+ * refreshed in the background.
+ */
 import { reportAs } from '../../../base/background-errors.ts'
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { Address } from '../../../base/identifiers.ts'

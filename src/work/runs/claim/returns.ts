@@ -1,4 +1,11 @@
-/** The changes that undo a claim whose run has not begun. A run that cannot be read is set aside. */
+/**
+ * Builds the writes with which a worker gives back a run that it has claimed but not begun. It does so if it turns out
+ * to lack the right code, for example, or if it has prefetched the run and found no slot for it (`owned-runs.ts`). The
+ * run becomes ready again, at its old position in its queue.
+ *
+ * A run whose row cannot be read is marked as stopped instead (`../state/set-aside.ts`), or it would be claimed again
+ * and again.
+ */
 import type { Engine } from '../../../platform/engine.ts'
 import type { RunEntry } from '../../../platform/run-store.ts'
 import {
@@ -13,7 +20,7 @@ import { bellPart, cancelPart, isCancelAsked, withdrawalPart } from '../state/ru
 import { readableRunOf, type RunRow, writtenRowOf } from '../state/rows.ts'
 import { settingAsideOf } from '../state/set-aside.ts'
 
-/** The run keeps its place in its queue, and the slot there if it had one. */
+/** The run keeps its position in its queue. If it counted against the queue's concurrency limit, it still does. */
 export async function returnOf(
   engine: Engine,
   entry: RunEntry,
@@ -30,7 +37,10 @@ export async function returnOf(
   )
 }
 
-/** It fails if the run was cancelled or withdrawn meanwhile, which would otherwise need a slot to end. */
+/**
+ * Gives back a prefetched run (`claimAhead`). The write fails if the run was cancelled or taken out of its queue
+ * meanwhile. This worker then ends it at once, since back in the queue it would have to wait for a slot to end.
+ */
 export function returnOfHeld(entry: RunEntry): RunChange {
   const run = readableRunOf(entry)
   if (run === undefined) return settingAsideOf(entry)

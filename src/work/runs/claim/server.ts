@@ -1,4 +1,14 @@
-/** Makes a member a worker of durable runs: offers its code, follows its notifications, and gives its runs up when it leaves. */
+/**
+ * Turns a member (a process of the system) into a worker for durable runs, by creating and connecting the worker's
+ * parts:
+ *
+ * - `CodeOffer` tells the other members which code this one can execute.
+ * - `RunTable` claims runs and executes them.
+ * - `RunUpkeep` does the background maintenance, such as recovering the runs of dead workers.
+ *
+ * It also watches for *notifications*, the keys by which other members say that a run of this worker has a new message
+ * or was cancelled. When the member leaves, it stops taking runs, and waits until it has given up those that it has.
+ */
 import { reportAs } from '../../../base/background-errors.ts'
 import { signalSource } from '../../../base/signal.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'
@@ -21,7 +31,7 @@ import { RunTable } from './owned-runs.ts'
 import { RunUpkeep } from './upkeep.ts'
 import { WorkerMemory } from '../execute/worker-memory.ts'
 
-/** The interval between samples is well within the time after which an idle thread ends. */
+/** How often `standBy` looks at the running runs. This is well within the time after which an idle thread ends. */
 const sampleEveryMs = 2_000
 const sampleEntries = 64
 
@@ -96,7 +106,8 @@ export class DurableServer {
       },
       { isAuxiliary: true, onClosing: () => this.#handOver() },
     )
-    // The review that is under way decides which modules this member takes.
+    // Wait for the update of this member's worker row that is under way, since it decides which modules the member
+    // takes.
     this.offer
       .review()
       .then(() => standBy(this.context))

@@ -1,8 +1,12 @@
 /**
- * Gives the outcome of a shared child to the parents that await it (`../state/shared-calls.ts`). The oldest worker does this.
+ * Delivers the outcome of a *shared child* to the runs that await it. A shared child is a run that any number of
+ * parents may call, with `onConflict: 'use-existing'`. Their number can exceed what fits into the transaction that ends
+ * the child. So each call has a row (`../state/shared-calls.ts`), and the oldest worker delivers the outcomes
+ * afterwards.
  *
- * It watches the awaited children, which makes delivery prompt. A pass over all rows before each sweep makes it certain:
- * no run expires, and no kept outcome is dropped, before its parents have it. Two members may do this at once.
+ * It watches the awaited children, which makes delivery prompt. It also goes through all rows before each sweep of
+ * expired runs, which makes delivery certain: no outcome is deleted before its parents have it. It is harmless if two
+ * members do this at once.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
@@ -45,7 +49,7 @@ import { enter } from '../state/transitions.ts'
 const callsAtOnce = 128
 /** The parents of further children get their outcome with the next pass. */
 const watchesMax = 16_384
-/** These concern one call, or must not hold up the sweep. The next pass tries again. */
+/** Ignores the errors that concern only one call, or that must not hold up the sweep. The next pass tries again. */
 const unlessObstructed = recoverWith(undefined, 'content-missing', 'disk-full', 'state-damaged', 'state-newer')
 
 interface Watch {
@@ -57,7 +61,7 @@ export class SharedOutcomes {
   readonly #context: RunContext
   #isInUse = false
   #hasDuty = false
-  /** Set while it has the duty. The watches are kept by the prefix of each child's rows. */
+  /** Set while this member is the one that delivers. The watches are keyed by the prefix of each child's rows. */
   #duty: { readonly stopper: SignalSource; readonly watches: Map<string, Watch> } | undefined
 
   constructor(context: RunContext) {
@@ -133,7 +137,8 @@ export class SharedOutcomes {
   }
 
   /**
-   * A call is read before its child, so it never gets an outcome from before it was made.
+   * Delivers the outcomes for the calls whose rows have this prefix. A call is read before its child, so it never gets
+   * an outcome from before it was made.
    * @param onAwaited - called for each call whose child has not ended.
    */
   async #deliverBelow(
@@ -166,14 +171,18 @@ export class SharedOutcomes {
     }
     const { key, row, version, isSetAside } = child
     const end = endOf(row)
-    // A stopped run counts as finished for the store.
+    // The store counts a stopped run as finished, so a wait for its end would return at once. Wait for a change
+    // instead.
     if (end === undefined) return { kind: isSetAside || row.state.kind === 'stopped' ? 'change' : 'end', key, version }
     if (end.successor === undefined) await this.#deliver(entry, call, end, row)
     else await this.#redirect(entry, { ...call, child: { key: end.successor.key, id: end.successor.runId } })
     return undefined
   }
 
-  /** The child has taken its declared key. The write makes the watch look at this call again. */
+  /**
+   * Points the call at the key to which the child has moved (`../execute/late-key.ts`). The write makes the watch look
+   * at this call again.
+   */
   async #redirect(entry: Entry, call: SharedCall): Promise<void> {
     await this.#context.engine.transact({
       conditions: [asRead(entry.key, entry)],

@@ -1,7 +1,11 @@
 /**
- * Lends the slot of a waiting job to the runs below it that lack the link to it (`../state/lenders.ts`). Nearly all get
- * that at their start. The others are older rows without that field, are below a shared child that had already
- * begun, or had a lender that has ended. Every write is conditional, so two members may do this at once.
+ * A background task that prevents a deadlock in queues with `keepSlot`. In such a queue, a job keeps its concurrency
+ * slot while it waits. If it waits for a child in the same queue, the child may find no free slot. So the child borrows
+ * the slot of that ancestor, which its row names as its *lender* (`../state/lenders.ts`).
+ *
+ * Nearly all children get their lender when they are started. This task, which the oldest worker runs, finds the others
+ * and gives them one. They are in older rows without that field, or below a shared child that had already begun, or
+ * their lender has ended. Every write is conditional, so two members may do this at once.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -18,9 +22,9 @@ import { canBorrow, withLenders } from '../state/lenders.ts'
 import { foundPages, queueOf, readableRunsOf, type StoredRun, unlessUnreadable } from '../state/rows.ts'
 import { runsBelow } from '../wait/reached-runs.ts'
 
-/** The settings of so few queues are cheaper to read than runs are to count. */
+/** Up to this many queues, it is cheaper to read the settings of all than to count runs to narrow them down. */
 const fewQueuesMax = 8
-/** With more waiting or ready runs than this, any queue may have some. */
+/** Counting stops at this many waiting or ready runs. With more, every queue is assumed to have some. */
 const countedRunsMax = 256
 /** A pause lasts at least this many times as long as the pass before it. */
 const pauseFactor = 20
@@ -71,7 +75,7 @@ async function queuesWith(engine: Engine, state: RunState): Promise<string[] | u
   return counts.flatMap(({ queue = '' }) => (queue === '' ? [] : queue))
 }
 
-/** Leaves out a queue whose settings cannot be read. */
+/** The queues among `ids` that have `keepSlot`. Leaves out a queue whose settings cannot be read. */
 async function keepingAmong(engine: Engine, ids: readonly string[]): Promise<string[]> {
   if (ids.length === 0) return []
   const settings = await engine.runs.queues(ids).catch(unlessUnreadable)
@@ -98,7 +102,7 @@ async function lendIn(engine: Engine, queue: string, signal: Signal): Promise<vo
     }
 }
 
-/** A run may wait for a message from a child that it has only started. */
+/** Whether the run may be waiting for a descendant. A wait for a message counts, since a child may send it. */
 function awaitsOthers({ row: { state } }: StoredRun): boolean {
   return state.kind === 'waiting' && (state.children > 0 || state.messages?.length !== 0)
 }

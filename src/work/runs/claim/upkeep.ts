@@ -1,9 +1,17 @@
 /**
- * The duties of the oldest worker (`../code/duties.ts`): it releases the runs of lost owners, acts on deadlines, delivers
- * the outcomes of shared children, lends kept slots, and removes what has expired.
- * All writes are conditional, so two members with one duty cost only some failed writes.
- * The oldest worker of a work with failure handlers also looks for failures that lack theirs. A worker that serves
- * a work several times moves its backlog to the declared queues.
+ * The background maintenance that keeps runs moving when no worker is executing them. There is no coordinator process,
+ * so the oldest live worker takes on these *duties* (`../code/duties.ts`):
+ *
+ * - It makes the runs of dead workers ready again. This is how a job survives a crash.
+ * - It enforces the deadlines of runs that have no owner.
+ * - It resumes runs that were waiting for compatible code.
+ * - It delivers the outcomes of shared children (`shared-outcomes.ts`), and lends slots (`slot-lending.ts`).
+ * - It deletes the runs whose retention is over.
+ *
+ * Two more duties belong to the workers of one work. The oldest of them starts the failure handlers that are missing.
+ * And a worker that has separate slots for the work's declared queues moves runs without a queue into those.
+ *
+ * All writes are conditional. So if two members briefly have the same duty, that costs only some failed writes.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { coalesced } from '../../../base/coalesced.ts'
@@ -35,7 +43,10 @@ const retryDelayMs = 500
 export interface CaughtUp {
   /** The earliest deadline that has yet to pass. */
   readonly deadlineMs: number
-  /** Another worker has runs of the modules, or newer code for one. If it is dead, those come free with its lease. */
+  /**
+   * Another worker owns runs of the modules, or has newer code for one. If that worker is dead, its runs can be claimed
+   * only when its lease has expired.
+   */
   readonly dependsOnOthers: boolean
 }
 
@@ -44,7 +55,7 @@ export class RunUpkeep {
   readonly #sharedOutcomes: SharedOutcomes
   /** Set while this member is the oldest worker. */
   #asOldest: { readonly stopper: SignalSource; readonly incompatible: IncompatibleRuns } | undefined
-  /** The first pass of each duty that has begun, and the latest check of the incompatible runs. None rejects. */
+  /** What `catchUp` waits for: the first pass of each duty, and the latest check of incompatible runs. None rejects. */
   readonly #passes = new Set<Promise<unknown>>()
   readonly #setHandledWorks = dutySetter(
     (module, signal) => void handleFailuresOf(this.#context, module, signal, this.#firstPass(signal)),
@@ -74,8 +85,8 @@ export class RunUpkeep {
   }
 
   /**
-   * For a worker that is about to leave: waits until each of its duties has had a pass, and does what has come due since,
-   * even if that is another worker's duty.
+   * For a worker that is about to leave, as at the end of `workOff`. It waits until each of its duties has had one
+   * pass. Then it does whatever has come due since, even if that is another worker's duty.
    * @param hasExecuted - this member has executed runs.
    */
   async catchUp(modules: readonly string[], hasExecuted: boolean, signal: Signal): Promise<CaughtUp> {
@@ -95,7 +106,7 @@ export class RunUpkeep {
     this.#resign()
   }
 
-  /** Returns the function that the duty calls after a pass. */
+  /** Makes `catchUp` wait for a duty's first pass. Returns the function that the duty calls after each pass. */
   #firstPass(signal: Signal): () => void {
     const { promise, resolve } = Promise.withResolvers<void>()
     whenAborted(signal, () => resolve())

@@ -1,6 +1,10 @@
 /**
- * The bundles of the versions to which runs are pinned. They are kept in the engine and not as contents, because a
- * deployment of containers may discard every disk that a member has had.
+ * Stores copies of old code for the runs that still need it. A run can be *pinned* to the version of the module that
+ * began it (`pins.ts`). So that it can continue after a deployment has replaced those files, the version is kept as a
+ * *bundle*, a compressed archive. This file writes, reads and removes bundles, and `pinned-bundles.ts` decides when.
+ *
+ * Bundles are kept in the engine and not in the file store, because a deployment of containers may discard every disk
+ * that a member has had.
  *
  *     durable/bundle/"MODULE"/"VERSION"/          says what is stored; its revision fences the writes of the parts
  *     durable/bundle-part/"MODULE"/"VERSION"/N    the compressed archive

@@ -1,9 +1,14 @@
 /**
- * Says which runs each worker claims, in the terms of the run store.
+ * Works out which runs each worker should claim, from the code and the queues of all live workers. The run store knows
+ * nothing about versions of code. So the answer is given as *scopes*, each of which names one module, some queues and
+ * some routes. A worker sends a scope with every claim (`../../queues/claimer.ts`).
  *
- * A run's *route* is usually empty. That of a pinned run is its version. A worker that has claimed a run which needs other
- * code refers it to a version or to one worker, whose address is then the route. Each worker takes its own routes. Those
- * with the newest code also take every route that no other worker has, so no run waits for a worker that is gone.
+ * A *route* is a label on a run, and is usually empty. A run that is pinned to one version of the code has that version
+ * as its route. A worker that has claimed a run which needs other code gives it back with a version, or with one
+ * worker's address, as its route.
+ *
+ * Each worker takes the routes of its own versions and its own address. The workers with the newest code also take
+ * every route that no other worker has, so no run waits for a worker that is gone.
  */
 import type { Among, Offer, Scope } from '../../../platform/run-store.ts'
 import { executionsMax } from '../../../platform/workers.ts'
@@ -42,7 +47,10 @@ export function ownScopes(
   })
 }
 
-/** What all workers take that are not blocked. Workers with the same scope share an item. */
+/**
+ * The scopes of all workers whose event loop is not blocked, for `Offer.others`. Workers with the same scope share an
+ * item.
+ */
 export function liveScopes(workers: KnownWorkers): Offer['others'] {
   const scopes = new Map<string, Offer['others'][number]>()
   for (const worker of workers.all().filter(({ isBlocked }) => !isBlocked))

@@ -1,10 +1,14 @@
 /**
- * The code that this member offers to durable runs. It keeps the member's row as a worker up to date, and gives owners the
- * code of a module.
+ * Keeps track of the code with which this member can execute durable runs. It publishes that in the member's worker
+ * row, from which all members work out who claims which runs (`live-workers.ts`). When this member has claimed a run,
+ * `codeOf` supplies the code to execute.
  *
- * A member that offers its threads has every module. Any other member has the modules that it has imported.
- * `own-code.ts` chooses the versions. A work goes to the members that serve it. Nothing here reads, writes or watches
- * until the system's first run is started, or a work is served.
+ * Code comes in two forms. A *work* is a named set of functions, and its runs go to the members that serve it. A
+ * *module* is a file that is loaded on a thread. A member that offers its threads to others takes the runs of every
+ * module, and any other member those of the modules that it has imported. `own-code.ts` chooses the versions.
+ *
+ * To *review* is to work all this out again, and to rewrite the row if it has changed. Nothing here reads, writes or
+ * watches until the system's first run is started, or a work is served.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
@@ -153,8 +157,9 @@ export class CodeOffer {
   }
 
   /**
-   * Resolves when other members can see that this member serves the work. On a full disk it resolves at once, and the
-   * work is offered when there is room: a worker on demand must get to its `workOff`, and a permanent one must not end.
+   * Begins to serve a work, and resolves when other members can see that. If the engine's disk is full, it resolves at
+   * once, and the work is published when there is space again. A short-lived worker must still reach its `workOff`, and
+   * a permanent one must not exit.
    * @throws CardumenError from the engine.
    */
   async add(work: LocalWork): Promise<void> {

@@ -1,4 +1,11 @@
-/** The code with which this member executes a run, and how it relates to the code that has executed the run so far. */
+/**
+ * Describes the code with which a worker executes a claimed run. It is one of three things: a *work* (a named set of
+ * functions that this process serves), a *module* (a file that is loaded on a thread), or a *bundle* (a stored copy of
+ * an earlier version of a module).
+ *
+ * The file also tells whether that code is the same that wrote the run's journal, so that the replay knows whether the
+ * recorded steps may come from other code.
+ */
 import type { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Execute, RunHistory } from '../../model/journal.ts'
 import type { RunDeclaration } from '../../model/run-defaults.ts'
@@ -50,7 +57,10 @@ export type Code =
 /** `absent`: this member has only bundles of the module, and nothing for a run without a pin. */
 export type OfferedCode = Code | { readonly kind: 'absent'; readonly version: '' }
 
-/** A claim knows only the function with which a run was started, so a continuation is never declared. */
+/**
+ * Whether the run's function has `declaresSteps`. A claim knows only the function with which a run was started, so this
+ * is false after `step.continueAs`.
+ */
 export function isDeclaredWithSteps({ functionName, continuation }: RunRow, code: OfferedCode): boolean {
   return code.kind === 'work' && continuation === undefined && code.withSteps.includes(functionName)
 }
@@ -65,14 +75,20 @@ export function compareCode(row: RunRow, code: Code, isOlder: boolean): Pick<Run
   return { code: !needsServing(code) || row.recordedBy === markOf(row, code) ? 'same' : 'unknown', wasCutOff }
 }
 
-/** The field `recordedBy` after `code` has added records: a mark, if it has written all of them. */
+/**
+ * The field `recordedBy` after `code` has added records. It names this `serve` call if that has written all of them.
+ */
 export function recorderOf(before: RunRow, after: RunRow, code: Code): RunRow['recordedBy'] {
   if (!needsServing(code)) return before.recordedBy
   const hasWrittenAll = !hasRecords(before) || before.recordedBy === markOf(before, code)
   return hasWrittenAll ? markOf(after, code) : undefined
 }
 
-/** A work's digest omits its helpers. They are known to be the same only within one release or one serving. */
+/**
+ * Whether the version alone cannot show that two executions had the same code. A work's digest does not cover the
+ * helper code that its functions call. That is known to be the same only within one stated release, or one call of
+ * `serve`.
+ */
 function needsServing(code: Code): code is LocalWork {
   return code.kind === 'work' && code.release === undefined
 }

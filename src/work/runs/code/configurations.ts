@@ -1,6 +1,11 @@
 /**
- * Instances of one release may declare different defaults, as when each region takes its queue from a variable. Only one
- * declaration is stored (`declarations.ts`), so each worker also has its defaults in its own row. These functions compare them.
+ * Detects processes that have the same release of a work, but declare different defaults for its functions. That
+ * happens when each region takes the name of its queue from an environment variable, for example. Such a process is
+ * called a *variant*, and an option on which they disagree a *dispute*.
+ *
+ * Only one set of defaults is stored for a work (`declarations.ts`), so a caller that relies on it could get another
+ * region's queue. Each worker therefore also publishes its defaults in its own row. These functions compare them, so
+ * that callers can be warned and the regions' queues kept apart.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -8,7 +13,7 @@ import { type RunDeclaration, runDefaultNames } from '../../model/run-defaults.t
 import type { LiveCode } from '../decide/routing.ts'
 import type { LiveCandidate } from './live-workers.ts'
 
-/** Every worker follows the rows of all others. */
+/** A worker's row omits larger defaults, since every worker watches the rows of all others. */
 const defaultsBytesMax = 16_384
 const startOptions = [...runDefaultNames, 'fromArguments', 'onConflict'] as const
 

@@ -1,8 +1,10 @@
 /**
- * Recognises a module that a bundler has copied as an asset, because it saw `new URL('./flow.ts', import.meta.url)`.
+ * Refuses to start a durable run of a module that a bundler has copied as a static asset. Bundlers do that when they
+ * see `new URL('./flow.ts', import.meta.url)`.
  *
- * Such a copy lacks the files that it imports, and gets another name with each edit, which strands the runs of the last
- * build. Only the names that bundlers give to assets count, since a file that was compiled under its own name is fine.
+ * Such a copy lacks the files that it imports. It also gets another name with each edit, so no worker would find the
+ * code for the runs of the previous build. The check looks only for the names that bundlers give to assets, since a
+ * file that was compiled under its own name is fine.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 

@@ -1,13 +1,16 @@
 /**
- * The functions and defaults of each work's current release, for callers that only name the work. `declarer.ts` writes them.
+ * Lets a caller start a function with the right defaults without importing its code. A *work* is a named set of durable
+ * functions. Its workers store a *declaration* of the current release: the functions, their defaults such as the queue,
+ * and the limits of those queues. `declarer.ts` writes it, and this file reads and caches it.
  *
  *     durable/declaration/"MODULE"/row          the declaration
  *     durable/declaration/"MODULE"/is/ID        present while that has this id; the id is "none" before the first
  *     durable/declaration/"MODULE"/served/ID    the same, under the lease of a worker that keeps the row current
  *     durable/declaration/"MODULE"/agreed/ID    the same, while no live instance of its release declares something else
  *
- * A caller keeps what it has read, and each of its starts requires one of the last three keys. They are separate keys because
- * PostgreSQL checks the presence of a key without leaving its fast path for runs.
+ * A cached declaration may be out of date. So the commit of each start requires that one of the last three keys still
+ * exists. If it fails, the caller reads the declaration again. They are separate keys because PostgreSQL can check the
+ * presence of a key without leaving its fast path for runs.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { attempt } from '../../../base/thrown.ts'
@@ -26,7 +29,10 @@ import type { KnownWorkers } from './live-workers.ts'
 
 export const declarationPrefix = 'durable/declaration/'
 
-/** A worker may come and go without touching these keys. So what was read without the key `agreed` is trusted only this long. */
+/**
+ * A worker may come and go without changing these keys. So a declaration that was read without the key `agreed` is
+ * cached only for this long.
+ */
 const unattendedMs = 5_000
 const worksKeptMax = 1_024
 
@@ -52,8 +58,11 @@ export interface LimitsReview extends RankedDeclaration {
   /** Undefined if it declares none. */
   readonly limits: NamedLimits | undefined
   /**
-   * `current-serves` and `older-serves` come before the worker is live, so they raise no limit. Later, a declaration `governs`
-   * the queues that it uses if it is of the current release. In other queues it only `restrains` what a withdrawn release has left.
+   * Why the limits are reviewed, which decides what may change:
+   * - `current-serves`, `older-serves`: a worker of the current or an older release is about to go live. No limit is
+   *   raised yet.
+   * - `governs`: the declaration is of the current release and uses the queue, so its limits apply.
+   * - `restrains`: it may only tighten the limits that a release which is gone has left behind.
    */
   readonly occasion: 'current-serves' | 'older-serves' | 'governs' | 'restrains'
   /** Compares the declaration that has set the limits with this one. */
@@ -234,7 +243,7 @@ export class KnownDeclarations {
     const [workers, versions] = await Promise.all([this.#workers.read(), this.#order.of(module)])
     const live = this.#workers.candidatesOf(module, undefined, workers)
     const current = currentAmong(live, order)
-    // While no worker is alive, the last declaration holds, so that a backlog grows in its own queue.
+    // While no worker is alive, the last declaration still applies, so that new jobs pile up in their proper queue.
     const isCurrent = current
       ? current.declaration === declaration.id
       : versions.every(({ rank }) => rank <= newestRank)

@@ -1,13 +1,16 @@
 /**
- * Keeps the stored declarations (`declarations.ts`) of this member's works, and the limits of their queues, in line with
- * the current release.
+ * Stores the *declaration* of each work that this member serves: its functions, their defaults, and the limits of their
+ * queues (`declarations.ts`). Callers start jobs with those defaults, so the stored declaration and the queues' limits
+ * must follow the current release through deployments and rollbacks.
  *
- * A worker reviews a declaration when it begins to serve. When the work's workers change, the holder of the key `served` and
- * the oldest worker of each declaration review it too. So a release takes over again when a newer one is withdrawn.
+ * To *review* is to compare what is stored with the live workers, and to correct it. A worker does so when it begins to
+ * serve. When the work's workers change, the holder of the key `served` and the oldest worker of each declaration do so
+ * too. So a release takes over again when a newer one is *withdrawn*, which means that its last worker has left.
  *
- * The limits of a withdrawn release are still stored when the other workers hear that it has left. So each of those
- * reviews the limits too, and claims nothing until it has. Only the instances that declare a queue know its limits, so a
- * worker also waits for those of its release in other regions.
+ * At that moment the queues still have the limits of the withdrawn release. So each remaining worker reviews the
+ * limits, and claims no jobs until it has. A release may have *variants* that declare different queues, as in different
+ * regions (`configurations.ts`). Only a variant knows the limits of its own queues, so a worker also waits for their
+ * reviews.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { coalesced } from '../../../base/coalesced.ts'
@@ -44,7 +47,10 @@ const formerQueuesMax = 64
 const separateQueuesMax = 256
 const retryDelayMs = 1_000
 const variantPollMs = 100
-/** An instance that has missed the withdrawn release, or cannot review, must not stop the others for good. */
+/**
+ * The longest wait for a variant's review. One that never saw the withdrawn release, or cannot review, must not block
+ * the others permanently.
+ */
 const variantWaitMsMax = 30_000
 const task = 'store the declarations of its works'
 
@@ -64,7 +70,10 @@ export class Declarer {
   readonly #parts: Parts
   /** By module, the work and the workers of the last review. */
   readonly #reviewed = new Map<string, { readonly work: LocalWork; readonly workers: string }>()
-  /** By module, the other declarations that may have set limits, until a review has followed their departure. */
+  /**
+   * By module, the other declarations that may have set limits. One that has left stays here until the limits are
+   * reviewed.
+   */
   readonly #rivals = new Map<string, Set<string>>()
   /** By module, the id of the declaration whose keys `served` and `agreed` may be under this member's lease. */
   readonly #marks = new Map<string, string>()
@@ -161,7 +170,10 @@ export class Declarer {
     }
   }
 
-  /** If true, another review is due soon. It does not wait here, since two members may wait for each other's works. */
+  /**
+   * Whether this worker must still wait for a variant's review. If so, it schedules another check instead of waiting
+   * here, since two members may be waiting for each other on different works.
+   */
   async #waitsForVariants(work: LocalWork): Promise<boolean> {
     const { clock } = this.#parts.member
     const untilMs = this.#waitsUntilMs.get(work.url) ?? clock.now() + variantWaitMsMax
@@ -231,7 +243,8 @@ export class Declarer {
           }
         : stored.row && { ...stored.row, ...shared, limited: [...stored.row.limited, ...paths.filter(isUnlisted)] }
     if (own !== current) await this.#unmark(module)
-    // A new variant always writes the row. That fails the commit of a worker that has not seen it, and would mark an agreement.
+    // A new variant always writes the row. Another worker may not have seen it yet, and be about to write the key
+    // `agreed`. This write makes that commit fail.
     const then = row === undefined ? [] : writesOf(module, stored, row, isFirst && !isAgreed)
     if (own === current) then.push(...this.#marking(module, declaration, stored, live, isAgreed))
     const { agreed } = declarationKeysOf(module, row?.declaration.id)
@@ -248,7 +261,8 @@ export class Declarer {
   }
 
   /**
-   * A change of limits has no condition. So one that comes after a newer declaration is followed by the limits of that.
+   * Applies the declaration's limits. Those writes are unconditional, so they may overwrite the limits of a newer
+   * declaration that was stored meanwhile. In that case, the newer limits are applied again afterwards.
    * @param storedId - the declaration that was stored when the roles were chosen.
    */
   async #setLimits(

@@ -1,6 +1,10 @@
 /**
- * Assigns duties to workers: the upkeep of runs, and the firing of schedules. Each member computes the
- * assignment from the workers' rows. Members may briefly disagree, so a duty must be safe to do twice, or have a claim.
+ * Decides which worker does each *duty*: a background task that one worker should do for all, such as recovering the
+ * runs of dead workers or firing a schedule.
+ *
+ * There is no election. Each member computes the same assignment from the list of live workers. A duty that exists once
+ * per system goes to the oldest healthy worker, and others are spread by a hash of their name. Members may briefly
+ * disagree, so a duty must be safe to do twice, or be protected by a claim in the engine.
  */
 import { crc32 } from '../../../base/crc32.ts'
 import { type Address, incarnationOf } from '../../../base/identifiers.ts'

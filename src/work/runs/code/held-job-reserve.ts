@@ -1,14 +1,22 @@
 /**
- * The runs that one `serve` call has claimed ahead of its slots, so that one request serves many short jobs.
+ * Implements the option `claimAhead`, with which a worker prefetches jobs. It claims more runs than it has free slots,
+ * so that one request to the store serves many short jobs. The extra runs are *held* in this *reserve*, of which each
+ * `serve` call has its own. The store shows them as running, but they have not begun.
  *
- * A held run gets the next free slot, or is given back. The reserve is used only in a backlog of short runs, and rests
- * after any sign that holding may keep a run from another worker, from a limit or from a caller.
+ * A held run gets the next free slot. It is given back if it has waited too long, or if it is *recalled*, as when a
+ * caller cancels it or pauses its queue.
+ *
+ * Prefetching is used only while there is a backlog of short runs. It pauses for a second after any sign that it may be
+ * keeping a run from another worker, getting around a limit, or delaying a caller.
  */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { type Claimed, runsPerClaimMax } from '../../../platform/run-store.ts'
 import type { Slots } from './work-slots.ts'
 
-/** This counts from the sending of the claim. It must stay below `claimFreshMs`, on which a recall relies. */
+/**
+ * The longest that a run is held, counted from the sending of the claim. It must stay below `claimFreshMs`, since a
+ * caller that recalls a run waits no longer than that (`../state/fresh-claims.ts`).
+ */
 export const heldMsMax = 500
 /** The reserve is as large as the number of short runs that have ended in this period and the one before. */
 const periodMs = 100
@@ -100,7 +108,10 @@ export class Reserve {
     return this.#outcomes?.promise
   }
 
-  /** The rest keeps this member from holding the run again before the caller that wants it has acted. */
+  /**
+   * Gives a held run back. Prefetching then pauses, so that this member does not take the run again before the caller
+   * that wants it has acted.
+   */
   recall(run: HeldRun): void {
     const index = this.#held.indexOf(run)
     if (index < 0) return

@@ -1,14 +1,18 @@
 /**
- * Makes incompatible runs ready again as soon as a live worker has code that they have not tried. The oldest worker
- * does this, so a deployment that fixes or reverts a change needs no manual retry.
+ * Resumes the runs that are waiting for compatible code. A run is *set aside* when no live code can continue it, for
+ * example because a deployment has changed its steps (`../execute/obstacles.ts`). The oldest worker makes such runs
+ * ready again as soon as a worker has code that they have not tried. So a deployment that fixes or reverts the change
+ * needs no manual retry.
  *
- * Without a stated release, a new worker with the same functions may or may not have other helpers. It gets a run only
- * once that has been set aside for `retryAfterMs`, since workers on demand are new at every call.
+ * If the program states no release, a new worker with the same functions may or may not have different helper code. It
+ * gets a run only once that has been set aside for `retryAfterMs`, since short-lived workers (`workOff`) are new at
+ * every call.
  *
  * The row `durable/incompatible` is one of two things:
  *
- * - Under a lease, a *notice* with the key of the run that was last set aside.
- * - Otherwise a `Verdict`, which spares new workers the listing of all these runs. Each notice replaces it.
+ * - Under a lease, it is a *notice* with the key of the run that was last set aside, which makes this class check it.
+ * - Otherwise it is a `Verdict`: the cached result of checking all these runs, which saves new workers from listing
+ *   them again. Each notice replaces it.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'

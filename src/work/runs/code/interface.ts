@@ -1,6 +1,10 @@
 /**
- * The contract of a worker: a member that executes durable runs. No run needs a call, since workers claim runs in the
- * engine. A worker has no name; its capability is in its row (`live-workers.ts`).
+ * The remote calls that a *worker*, a member that executes durable runs, accepts from other members. The file also has
+ * two names under which workers find things in the engine.
+ *
+ * Jobs do not arrive by these calls: a worker claims them from the run store. The calls only ask it to report a run
+ * that another member has ended, since the work's hooks exist only where the work is served. The service has no
+ * published name. Callers find its capability in the worker's row (`live-workers.ts`).
  */
 import { checked, objectOf, text, truth } from '../../../kernel/schemas.ts'
 import { defineService } from '../../../kernel/service.ts'

@@ -1,8 +1,11 @@
 /**
- * The members that take durable runs, followed in memory.
+ * The list of live *workers*, the members that execute durable runs, with the code and the queues that each one has. A
+ * member keeps it in memory by watching the engine. It answers questions such as which workers have the newest version
+ * of a module, and whether this member may execute a run that it has claimed.
  *
- * Each has the row `durable/runner/ADDRESS` under its lease. Its runs are written on the condition that this row exists,
- * and taken over on the condition that it does not. An address is never used twice, so a row that is gone stays gone.
+ * Each worker has the row `durable/runner/ADDRESS` under its lease, so the row disappears when the worker dies. A
+ * worker's writes to its runs require that this row exists, and others take its runs over only once it does not. An
+ * address is never used twice, so a row that is gone stays gone.
  */
 import type { Address } from '../../../base/identifiers.ts'
 import { Lazy } from '../../../base/lazy.ts'
@@ -281,7 +284,10 @@ export class KnownWorkers {
     return this.of(module, queue).some(({ address }) => address === this.#member.address)
   }
 
-  /** Whether this member, which has `version`, may have the run without asking `routeOf`. */
+  /**
+   * The fast check for the common case: the run is not pinned, has met no other version, and this member takes the
+   * module's runs. If it is false, ask `routeOf` whether this member may execute the run.
+   */
   isUsual(row: RoutedRun, version: string): boolean {
     const isAtHome = (row.misfits ?? row.pin) === undefined && (row.versions.at(-1) ?? version) === version
     return isAtHome && this.takes(row.module, row.job?.queue)
@@ -296,9 +302,10 @@ export class KnownWorkers {
     const seen = isUntouched(row) || row.seeksUndo === true ? undefined : row.versions.at(-1)
     const seenRank = seen === undefined ? 0 : await this.#order.rankOf(module, seen)
     let candidates = able
-    // This looks like a rollback, but the watch may only be late.
+    // All known workers are older than the run's last code. That looks like a rollback, but the watch may only be late,
+    // so read the workers again.
     if (able.every(({ rank }) => rank < seenRank)) candidates = this.candidatesOf(module, job?.queue, await this.read())
-    // The code of a module's later name has no place in this module's order.
+    // If the module was renamed, that version has no rank under this name, so use the rank that live workers report.
     const liveRanks = candidates.flatMap(({ version, rank }) => (version === seen ? rank : []))
     return routeAmong(candidates, row, seenRank || Math.max(0, ...liveRanks))
   }

@@ -1,8 +1,10 @@
 /**
- * Gives each module the identifier that its runs store, and finds the module of an identifier on this host.
+ * Gives each module (a file with durable functions) an identifier that is the same on every host and in every release.
+ * A run stores that identifier, and a worker uses it to find the file on its own host.
  *
- * The identifier is the module's path in the project, or else its name by its package. A path depends on where the
- * program was started, and two packages may have the same one. So the first member that uses a named module decides:
+ * The identifier is the module's path in the project, or else its *name*: its package and its path within that. A path
+ * alone is ambiguous, since it depends on where the program was started, and two packages may have the same one. So the
+ * first member that uses a named module decides on its identifier, and stores the decision:
  *
  *     durable/identity/package:NAME/PATH    its identifier
  *     durable/identity/./PATH               the name of the module that has this path as its identifier

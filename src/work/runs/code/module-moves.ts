@@ -1,9 +1,10 @@
 /**
- * Renamed modules and works. The row `durable/moved/FROM` holds the new name.
+ * Lets existing runs continue after their module or work has been renamed. A run stores the name of its code, so after
+ * a rename no worker would claim it. A *move* is the row `durable/moved/FROM`, which holds the new name.
  *
- * A member that has the new module also takes the runs of its former names, as their newest code. So a single row moves
- * all runs at once, including runs that an old release still starts. `moveRuns` only renames the stored runs
- * afterwards.
+ * A member that has the new module also takes the runs of its former names, and counts as their newest code. So a
+ * single row moves all runs at once, including those that an old release is still starting. `moveRuns` only updates the
+ * name in the stored runs afterwards.
  */
 import { attempt } from '../../../base/thrown.ts'
 import { entriesOf } from '../../../kernel/engine-rows.ts'

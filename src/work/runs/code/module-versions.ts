@@ -1,8 +1,11 @@
 /**
- * Finds the files of a module on this host, and keeps the module's row: which files a program has last started it from.
- * Members that offer threads load it from there (`own-code.ts`). A work has no such row.
+ * Tells workers where the code of a module is. A run stores only the identifier of its module, which is the same on
+ * every host and in every release folder (`module-identities.ts`). This file finds the module's files on this host, and
+ * their *digest*, a hash that identifies the version.
  *
- * The identifier of a module stays the same on every host and in every release folder (`module-identities.ts`).
+ * When a program starts a run, it *announces* its files in the module's row in the engine. Members that offer their
+ * threads to others load the module from the place that this row names (`own-code.ts`). A work has no such row, since
+ * its functions run in the processes that serve it.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'

@@ -1,10 +1,14 @@
 /**
- * Which version of each module and work this member has, and whether it takes their runs.
+ * Chooses the version of each module and work with which this member executes runs, and whether it claims their runs at
+ * all. `code-offer.ts` publishes the result to the other members.
  *
- * A program has the files that it has imported. It stands by while a member that offers threads has them too, and
- * otherwise takes the runs itself. A member that offers threads runs the code of other programs: it picks the newest
- * version that it can load from a live program or from the last start. If there is none, or if the member is itself a
- * new deployment, it uses the files of its own project.
+ * The choice for a module depends on the kind of member:
+ *
+ * - An ordinary program uses the files that it has imported. It *stands by*, and claims no runs, while a member that
+ *   offers threads has those files too.
+ * - A member that offers threads, such as a daemon, runs the code of other programs. It picks the newest version that
+ *   it can load, from a live program or from the module's last start. If there is none, or if the member is itself a
+ *   new deployment, it uses the files of its own project.
  *
  * A member also takes runs under the former names of its code (`module-moves.ts`).
  */
@@ -21,7 +25,7 @@ import type { LiveCode } from '../decide/routing.ts'
 import type { LiveCandidate, KnownWorkers } from './live-workers.ts'
 import type { Files, LastStart, Versions } from './module-versions.ts'
 
-/** Members that offer threads get this long to take up a program's version. */
+/** A program waits this long for a member that offers threads to load its version. Then it takes the runs itself. */
 const stepInMs = 5_000
 /** After a module has failed to load, other members are preferred for this long, and twice as long each time. */
 const failingMsMin = 10_000

@@ -1,8 +1,13 @@
 /**
- * Writes this member's row as a worker, and has the engine store it as *suspected* if the member's event loop gets blocked.
+ * Writes the row that registers this member as a worker (`live-workers.ts`), and arranges for that row to show when the
+ * member's event loop is blocked.
  *
- * A suspected member loses its duties. The suspicion is conditional on the row's value, which is never the same twice, so a
- * late suspicion cannot overwrite a newer row.
+ * A blocked member keeps its lease, but does no work, so others must take over its background duties (`duties.ts`). It
+ * cannot say so itself. It therefore hands the engine a prepared write in advance, a *suspicion*, which sets
+ * `isBlocked` in the row if the event loop stops turning. When the member recovers, it writes the row again.
+ *
+ * The suspicion is conditional on the row's value, which is never the same twice. So a late suspicion cannot overwrite
+ * a newer row.
  */
 import { ownLevel } from '../../../base/version.ts'
 import { Listeners } from '../../../kernel/listeners.ts'
@@ -49,7 +54,8 @@ export class OwnRow {
     const edition = ++this.#edition
     const row = { ...content, edition, level: ownLevel, isBlocked: false }
     const written = { row, value: encodeRow(row) }
-    // Three candidates are enough: more failed writes in a row mean an outage, in which no suspicion can be written either.
+    // Keep a suspicion for at most three rows. More failed writes in a row mean an outage, in which no suspicion can be
+    // written either.
     this.#candidates = [...this.#candidates.slice(0, 1), ...this.#candidates.slice(1).slice(-1), written]
     this.#renewSuspicions()
     await engine.put(this.#key, written.value, { lease: ownership.leaseId })

@@ -1,9 +1,11 @@
 /**
- * This member's part in keeping the code of pinned runs: it stores the bundle of a version before the first run is pinned
- * to it, executes runs from bundles, and removes those that are no longer needed.
+ * Keeps old code available for the runs that are *pinned* to it, which only that version may execute (`pins.ts`).
+ * Before the first run is pinned to a version of a module, this member packs its files into a *bundle* and stores that
+ * in the engine (`bundle-rows.ts`). After a deployment has replaced the files, workers execute those runs from the
+ * bundle. A bundle is removed when no run is pinned to it and no live worker has its version.
  *
- * A bundle runs with the rights and the environment of this member. So confined members neither store nor execute any,
- * and a member that refuses code from other hosts executes only what its own host has stored.
+ * A bundle runs with the rights and the environment of this member. So confined members, which have few rights, neither
+ * store nor execute any. A member that refuses code from other hosts executes only what its own host has stored.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'

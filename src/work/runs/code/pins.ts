@@ -1,6 +1,9 @@
 /**
- * What a pin means for a run. The owner writes it before the function's first body, when the thread has found the mark.
- * From then on only that version executes the run: a member that has it, or else its bundle (`pinned-bundles.ts`).
+ * The messages for a user whose pinned run cannot continue.
+ *
+ * A function that is marked as `pinned` must finish on the version of the code that began it. The worker writes that
+ * version into the run's row, as its *pin*, before the body of the first step. From then on, only a member that has
+ * this version executes the run, or else one that loads its stored copy (`pinned-bundles.ts`).
  */
 import { workNameOf } from '../../../platform/work-modules.ts'
 import type { Pin } from '../state/rows.ts'

@@ -1,9 +1,11 @@
 /**
- * The order of the versions of each module, in the row `durable/releases/MODULE`.
+ * Decides which of two versions of a module or work is newer, since new runs go to the newest live code. A version is
+ * named by a digest of the code, and by the *release* if the program states one. A digest has no order, so each version
+ * gets a number, its *rank*, in the row `durable/releases/MODULE`.
  *
- * A version gets its rank when it first appears, and keeps it. It is the newest, unless its release is a number that is
- * lower than that of an earlier one. So an old instance that restarts during a deployment stays old. Among commit hashes, one
- * that happens to have only digits is not a number.
+ * A version gets its rank when it first appears, and keeps it. So an old instance that restarts during a deployment
+ * stays old. A new version ranks highest, unless its release is a number that is lower than that of an earlier version.
+ * If a module's releases are commit hashes, one that happens to have only digits is not treated as a number.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import { attempt } from '../../../base/thrown.ts'

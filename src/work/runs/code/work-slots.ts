@@ -1,4 +1,8 @@
-/** Limits how many runs of a work this member executes at once. */
+/**
+ * Counts the free *slots* of one `serve` call, which limit how many runs this worker executes at once. A worker claims
+ * runs only for its free slots, and a run frees its slot when it ends or begins to wait. This limit is local to the
+ * process; the limits of a queue apply across all workers, and the run store enforces those.
+ */
 
 export class Slots {
   /** Infinity if there is no limit. If it is lowered, the runs that have a slot keep it. */

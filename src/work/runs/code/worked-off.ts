@@ -1,6 +1,10 @@
 /**
- * When a work was last worked off (`system.workOff`). Such a work usually has no live worker. That is no fault, unless
- * its work is *overdue*.
+ * Tells a work that is served on demand from one whose workers are missing. With `system.workOff`, a short-lived
+ * process such as a cron job executes the runs that are due, and exits. Such a work usually has no live worker, which
+ * should not be reported as a problem.
+ *
+ * So each call records its time. A run is reported only if it is *overdue*: it has been due for a while, and no call
+ * has come in that time.
  *
  *     durable/worked-off/MODULE    the time up to which that call had started the runs of the work's schedules
  */

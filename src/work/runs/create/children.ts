@@ -1,9 +1,13 @@
 /**
- * The changes between a run and the runs that it starts.
+ * Builds the transactions that link a run to its *children*: the runs that it starts with `step.start`, or starts and
+ * awaits with `step.call`. They create or cancel a child, and deliver its outcome to the parent. The worker that
+ * executes the parent or the child commits them together with its own writes (`../execute/run-record.ts`).
  *
- * A child is created in the transaction that records it in its parent's journal, and its outcome enters the parent's
- * inbox in the transaction that ends it. So neither can be lost, and a parent that waits needs no process. Only a shared child's
- * outcome takes another way (`../state/shared-calls.ts`).
+ * A child is created in the transaction that records it in its parent's journal. Its outcome enters the parent's inbox
+ * in the transaction that ends the child. So neither can be lost, and a waiting parent needs no process.
+ *
+ * The exception is a *shared child*, which a step with `onConflict: 'use-existing'` starts or finds. Several parents
+ * may await it, so its outcome is delivered separately (`../state/shared-calls.ts`).
  */
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../../base/codec/codec.ts'
@@ -84,16 +88,26 @@ type ChildEntry = Extract<Entry, { kind: 'child' }>
 interface ExistingChild {
   /** The existing run was started by the same parent. */
   readonly isOwn: boolean
-  /** It is of the same function, and has the same arguments and carried value unless the step uses an existing run. */
+  /**
+   * The existing run calls the same function. It also has the same arguments and carried value, unless the step has
+   * `onConflict: 'use-existing'`.
+   */
   readonly fits: boolean
-  /** The step uses an existing run, and this one has no parent whose cancellation or undo could reach it. */
+  /** The step has `onConflict: 'use-existing'`, and the run has no parent whose cancellation or undo could reach it. */
   readonly isShared: boolean
   readonly end: EndedState | undefined
   /** The step is repeated by a retry of the parent, and a retry of the shared child would need no `force`. */
   readonly isRetried?: boolean
 }
 
-/** `report`: the parent's call gets this outcome. `stop`: the start is refused, and no step can receive the error. */
+/**
+ * What a step does about a run that already has its child's key:
+ * - `leave`: nothing, since the step does not await the child.
+ * - `await`: it waits for that run.
+ * - `retry`: it retries that run, and waits for it.
+ * - `report`: the step gets this outcome at once.
+ * - `stop`: the start is refused. No step awaits the error, so the parent stops.
+ */
 type ChildDecision =
   | { readonly kind: 'leave' | 'await' | 'retry' }
   | { readonly kind: 'report'; readonly end: EndedState }
@@ -103,7 +117,8 @@ type ChildDecision =
 export function decideChild(parent: string, entry: ChildEntry, existing: ExistingChild): ChildDecision {
   const { end, isShared } = existing
   const awaits = entry.type === 'call'
-  // Any other child reports to only one step of one parent, so others can use it only if they need not wait for its outcome.
+  // A child that is not shared reports to only one step of one parent. Another step can use it only if it need not wait
+  // for the outcome.
   const needsNoWait = entry.isKeyChosen === true && (!awaits || end?.kind === 'done')
   const isOwn = existing.isOwn && entry.callNumber === undefined
   if (!(isShared || isOwn || needsNoWait) || !existing.fits) {
@@ -132,7 +147,10 @@ export function retentionOfChild(
   return retentionFor(times, { failed: leastMs, cancelled: leastMs })
 }
 
-/** The step's own value, or else the parent's. An empty value in the entry stands for none. */
+/**
+ * The child's carried value (the caller's context, such as a tenant): the step's own, or else the parent's. An empty
+ * value in the entry means that the child carries none.
+ */
 export function carriedByChild(inherited: Uint8Array | undefined, { settings }: ChildEntry): Uint8Array | undefined {
   return settings?.carried?.length === 0 ? undefined : (settings?.carried ?? inherited)
 }
@@ -155,7 +173,7 @@ export function reportOf(
   }
 }
 
-/** What a parent learns of a shared child's end. It has no part in that child's undos. */
+/** A shared child's end as a parent sees it: without the fields about its undos, for which no parent is responsible. */
 export function asShared({ hasOpenUndos: _hasOpenUndos, keepsResults: _keepsResults, ...end }: EndedState): EndedState {
   return end
 }
@@ -223,7 +241,7 @@ export async function startOfChild(
   if (child !== undefined) await vacate(stores, child, claim, atMs)
   const first = firstRow(withInstance(spec, claim))
   const { pin } = parent.row
-  // Newer code may no longer have the function that a pinned parent calls.
+  // The child inherits the version that its parent is pinned to, since newer code may no longer have its function.
   const row = pin !== undefined && module === parent.row.module ? { ...first, pin } : first
   if (parent.isSealed && !usesExisting) return together(check, startBelowSeal(key, row))
   const claimed = type === 'call' && row.state.kind === 'ready' ? await asNew?.claim?.(key, row) : undefined
@@ -246,7 +264,7 @@ function linkOf(parent: StoredRun, { type, isKeyChosen }: ChildEntry): RunSpec['
   }
 }
 
-/** A step may name a run by the key that it had before it took its declared one. */
+/** If the run has since moved to the key that its arguments give (`../execute/late-key.ts`), returns the run there. */
 export async function underLaterKey(engine: Engine, run: StoredRun): Promise<StoredRun> {
   const key = laterKeyOf(run.row)
   return key === undefined ? run : ((await readRun(engine, key)) ?? run)
@@ -269,11 +287,13 @@ async function useOfExisting(
   const { row } = child
   const end = endOf(row)
   const isOwn = row.startId === undefined && (row.parent === undefined || isChildOf(row, parent))
-  // A child reports under its own key, so a step that names it by another gets its outcome as that of a shared child.
+  // A child reports its outcome under its own key. If the step knows it by a former key, the outcome is delivered like
+  // that of a shared child.
   const isRenamed = isOwn && child.key !== entry.key
   const isShared = usesExisting && (row.parent === undefined || isRenamed)
   const call = await underNameOf(stores.engine, row, spec)
-  // Only this step can have started a child under the step's key, even if `carry` gives another value by now.
+  // If the key was derived from the step, only this step can have started the child. So the carried value is not
+  // compared; the middleware may give another by now.
   const compared = entry.isKeyChosen === true ? call : { ...call, carried: row.carried }
   const fits = usesExisting ? isSameFunction(row, call) : await isSameCall(stores.contents, row, compared)
   const isRetried = isShared && type === 'call' && row.state.kind === 'failed' && (await parent.retries(entry, child))
@@ -289,7 +309,7 @@ async function useOfExisting(
   const deadlineMs = (spec.deadlineAtMs ?? Infinity) - atMs
   const lent = spec.lenders && { lenders: withLenders(row, spec.lenders) }
   if (isShared || isRenamed) {
-    // The start that gave the child its deadline may be that of another run.
+    // Without a deadline from this step, a retry keeps the child's own, which another run's start may have set.
     const terms = {
       skipsUnasked: false,
       deadlineMs: deadlineMs < Infinity ? deadlineMs : deadlineMsOf(row),
@@ -305,7 +325,7 @@ async function useOfExisting(
     return retryOf(retried, atMs, { skipsUnasked: false, deadlineMs })
   }
   if (row.parent?.awaits === true) return unchanged(child)
-  // Rewriting the row fences an owner, so the child must be claimed again.
+  // After this write, the child's current owner can no longer commit, so the child must be claimed again.
   return updateOf(child, { ...lent, parent: link, state: enter.ready('requeue', atMs) })
 }
 
@@ -321,7 +341,7 @@ async function sharedCallOf(
   entry: ChildEntry,
   child: Pick<StoredRun, 'key' | 'row'>,
 ): Promise<RunChange> {
-  // One commit may have several calls, and must not write a key twice.
+  // Write the mark separately. One commit may have several calls, and must not write a key twice.
   if (!starts.hasSharedCalls) await engine.transact({ then: [inUseMark(sharedCallsFeature)] })
   return awaitingOf(parent, outcomeKeyOf(entry), child)
 }
@@ -350,7 +370,8 @@ async function isReplaced(
   if (isKeyChosen === true) return isOver(child, atMs)
   if (isOfEarlierParent(child, parent)) return isOver(child, atMs, ['ended'])
   if (!isOver(child, atMs)) return false
-  // An undone child continues even after its retention, since only its journal says which step keys are used up.
+  // A child that has undone steps is continued even after its retention. A new run would reuse the idempotency keys of
+  // those steps, since only the old journal says which are used up.
   const isRetried = isChildOf(child, parent) && child.state.kind !== 'done' && child.isBeingRemoved !== true
   return !(isRetried && (await mayHaveUndone(engine, key, child)))
 }
@@ -411,7 +432,10 @@ export async function unreadUndoneChildren(engine: Engine, key: string): Promise
   )
 }
 
-/** A forced end of the parent that is under way must read the inbox again, and so must a move of an ended parent. */
+/**
+ * Touches the parent's part `journal/children` if the child ends after its parent, or with open undos. This fails a
+ * concurrent forced end of the parent, or a move of it to another key, which must then read the inbox again.
+ */
 async function noteOfEndedChild(engine: Engine, parent: StoredRun, key: string, end: EndedState): Promise<RunChange> {
   const isLate = hasEnded(parent.row.state)
   if (!isLate && end.hasOpenUndos !== true) return noChange
@@ -419,7 +443,7 @@ async function noteOfEndedChild(engine: Engine, parent: StoredRun, key: string, 
   return isLate && end.hasOpenUndos === true ? together(note, await owingForChild(engine, parent, key, end.atMs)) : note
 }
 
-/** A parent that has already failed owes the undos of a child that succeeds after all. */
+/** A child may succeed after its parent has failed. The parent then owes the undos of that child's steps. */
 async function owingForChild(engine: Engine, parent: StoredRun, key: string, nowMs: number): Promise<RunChange> {
   const { state, isBeingRemoved } = parent.row
   if (state.kind === 'done' || isBeingRemoved === true) return noChange
@@ -500,7 +524,10 @@ export async function cancellationOf(stores: RunStores, child: StoredRun, nowMs:
   return together(updateOf(child, { state }), await reportToParent(stores, key, child.row, state))
 }
 
-/** A shared child goes on. To its parent it looks like a child that was cancelled, and that another call would continue. */
+/**
+ * Cancels a parent's call of a shared child. The child itself keeps running. To the parent it looks like a child that
+ * was cancelled, and that another call would continue.
+ */
 async function endOfSharedCall(
   stores: RunStores,
   parent: StoredRun,

@@ -1,12 +1,15 @@
 /**
- * Decides what a start does when a run already has its key: it returns that run, or replaces it.
+ * Lets a start take a key that an earlier run still has. A key names at most one run, and a repeated start normally
+ * returns that run. It gets the key instead if the run's retention is over, or if the option `replace` applies.
  *
- * An ended run is removed before the start, with all its parts, or moves aside (`../undos/move-aside.ts`). A run that has
- * not begun is overwritten by the start itself, so exactly one of the two runs is stored at all times, and the new run
- * inherits the messages. In both cases the old outcome is kept in a separate row for callers that still wait.
+ * An ended run is removed before the start. If it still has to be kept, for example because it owes undos, it is moved
+ * to another key (`../undos/move-aside.ts`). A run that has not begun is overwritten by the start itself. So exactly
+ * one of the two runs is stored at all times, and the new run inherits the messages. In both cases the old outcome is
+ * kept in a separate row, for callers that still wait for it.
  *
- * An instance keeps a run's step keys and offsets apart from those of other runs with its key. A removed run leaves no
- * trace, so a run gets an instance both if its start finds an earlier run and if its options allow early reuse.
+ * Two runs with one key must not share the idempotency keys of their steps, or the offsets of their events. A number
+ * called the *instance* keeps those apart. A run gets one if its start finds an earlier run. Since a removed run leaves
+ * no trace, it also gets one if its options allow the key to be reused early.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
@@ -42,7 +45,10 @@ import {
 } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
 
-/** Further large values of a removed run are released when its key is free again. */
+/**
+ * The most large values that are released together with a replaced run. Any others are released when no run has the
+ * key.
+ */
 const retentionsMax = 32
 
 export interface RunStores {
@@ -50,14 +56,17 @@ export interface RunStores {
   readonly contents: Values
 }
 
-/** The key that a start wants, and on which terms. Claims are stored with staged starts. */
+/**
+ * The key that a start asks for, and what to do if it is taken. It is stored with a staged start. This is unrelated to
+ * a worker's claim of a run.
+ */
 export interface Claim {
   readonly key: string
   readonly isKeyDrawn?: boolean
   /** Lets a retried start recognise its own run, even after the run has expired. Undefined if the key is generated. */
   readonly startId?: string | undefined
   readonly replace?: readonly Replaceable[] | undefined
-  /** `as-declared`: the caller only names the work, so its stored declaration decides. */
+  /** `as-declared`: the caller has not imported the work's definition, so the work's stored defaults decide. */
   readonly onConflict?: StartOptions['onConflict'] | 'as-declared'
   /** Default: now. */
   readonly startedAtMs?: number
@@ -69,7 +78,7 @@ export interface Claim {
   isKeyUsed?: true
 }
 
-/** An instance is a hash with 16 digits, since no counter outlives the runs of a key and clocks may disagree. */
+/** The instance is a hash with 16 digits. A counter would not outlive the runs of a key, and clocks may disagree. */
 function instanceOf(spec: RunSpec, claim: Claim): number | undefined {
   const mayBeReused =
     claim.isKeyUsed === true || claim.replace !== undefined || shortestRetentionMs(spec) < retentionMsDefault
@@ -112,7 +121,10 @@ export function missingKey(option: string): CardumenError {
   })
 }
 
-/** The cancellation would stay if the start were rolled back. */
+/**
+ * The error for `replace: 'any'` in a start that may be rolled back, since its cancellation of the old run could not
+ * be.
+ */
 export function cannotCancel(subject: string): CardumenError {
   return new CardumenError(
     'option-invalid',
@@ -147,8 +159,9 @@ export function isFree({ key, row }: StoredRun, nowMs: number, replace?: readonl
 }
 
 /**
- * Removes an ended run, unless it has changed since it was read. A run that owes undos, or that is to keep its messages,
- * moves to another key. So does a failure that has not been dealt with, unless the start asks to replace it.
+ * Frees the key of an ended run, unless the run has changed since it was read. The run is usually deleted. It is moved
+ * to another key instead if it owes undos or is to keep its messages. So is a failure that has not been dealt with,
+ * unless the start asks to replace it.
  */
 export async function vacate(
   { engine, contents }: RunStores,
@@ -199,7 +212,10 @@ export function replacementOf(run: StoredRun, spec: RunSpec, nowMs: number): Run
   }
 }
 
-/** Leaves the run's large values to their grace. Their holder is the key of its row, so the next run would keep them alive. */
+/**
+ * Releases the run's large values, which are then deleted after the usual grace period. They are referenced by the
+ * run's key, so the next run with that key would otherwise keep them alive.
+ */
 function retentionsOf({ key, row }: StoredRun, values: readonly StoredValue[], nowMs: number): Operation[] {
   const large = new Map(
     values.flatMap((value) => (value instanceof Uint8Array ? [] : [[value.digest, value] as const])),

@@ -1,4 +1,10 @@
-/** Plans a start without waiting: checks its options, encodes its arguments, and generates its key if it has none. */
+/**
+ * The first stage of starting a run. It turns a call such as `fn.with(options).start(...args)` into a `PlannedStart`:
+ * it checks the options, encodes the arguments, and generates a key if the caller gave none.
+ *
+ * Planning is synchronous and never asks the engine, so the arguments are captured at the moment of the call.
+ * `run-creation.ts` then turns the plan into a row, and `../start/starter.ts` stores that.
+ */
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { excerptOf } from '../../../base/excerpt.ts'
 import { incarnationOf } from '../../../base/identifiers.ts'
@@ -20,7 +26,7 @@ import type { QueueTarget, RunCallOptions, StartOptions } from '../../run-types.
 import { cannotCancel, type Claim, missingKey, optionNeedingKey, replaceablesOf } from './key-reuse.ts'
 import { contentBytesMax } from '../../../core/contents/interface.ts'
 
-/** These options need a transaction of their own. */
+/** Starts with these options need a transaction of their own, so a schedule or a durable object cannot make them. */
 const ownStartOptions = ['message', 'debounce', 'throttle', 'transaction'] as const
 const optionNames = [
   'key',
@@ -51,17 +57,22 @@ export interface PlannedStart extends Call, Claim, RunCallOptions {
   /** `url` is the identifier of a module that the system knows, so its files are not needed here. */
   readonly isIdentified?: true
   readonly isKeyDrawn: boolean
-  /** Set for an asynchronous schema. It gives the `input` to store; without it, only the worker checks the arguments. */
+  /**
+   * Set if the arguments have an asynchronous schema. It resolves to the `input` to store. If a caller does not await
+   * it, only the worker checks the arguments.
+   */
   readonly accepting: Promise<Uint8Array> | undefined
   readonly settings: JobSettings<QueueTarget>
-  /** Its imported defaults have `fromArguments`. */
+  /** The function's imported defaults derive options, such as the group, from the arguments (`fromArguments`). */
   readonly followsArguments: boolean
-  /** Set if a stored declaration may still give the key. All attempts of the start share it. */
+  /**
+   * Set if the work's stored defaults may still derive the key from the arguments. All attempts of the start share it.
+   */
   readonly openKey: OpenKey | undefined
 }
 
 interface OpenKey {
-  /** The option for which the start is refused if it gets no key. */
+  /** An option that makes no sense without a key, such as `replace`. The start is refused if it gets none. */
   readonly neededBy: string | undefined
   /** The key of the latest attempt. */
   tried?: string
@@ -192,8 +203,9 @@ export class Planner {
   }
 
   /**
-   * Keys sort by time, which halves the cost of writing them. The incarnation and the count make them unique in this
-   * system; the random part tells them from those of another system that calls the same outside service.
+   * Generates a key for a run. Keys sort by time, which halves the cost of writing them. The member's incarnation
+   * number and a counter make them unique in this system. The random part tells them from the keys of another system,
+   * in case both pass them to the same outside service.
    */
   drawKey(): string {
     const { clock, address, random } = this.#member
@@ -232,7 +244,10 @@ function checkStartOptions({ functionName, options }: RemoteTarget): void {
     )
 }
 
-/** The mistake is easy to make: in the options of a step, `timeoutMs` does limit each attempt. */
+/**
+ * Warns if `timeoutMs` seems to be meant as a limit for each attempt. The mistake is easy to make, since that is what
+ * it means in the options of a step.
+ */
 function warnOfTimeout(functionName: string, options: StartOptions & RunCallOptions): void {
   const { timeoutMs = Infinity, attempts, attemptTimeoutMs } = options
   if (timeoutMs === Infinity || attempts === undefined || attemptTimeoutMs !== undefined) return

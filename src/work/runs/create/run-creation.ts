@@ -1,9 +1,15 @@
 /**
- * Turns a planned start (`planner.ts`) into the change that creates its run, so that any transaction can include it.
+ * Turns a planned start (`planner.ts`) into the writes that create its run, and decides what happens if the key is
+ * taken. It returns the writes without committing them, so that any transaction can include them: a direct start, a
+ * schedule, or a parent that starts a child.
  *
- *     template    records the module's version and finds the queue; it can be stored, and used on any member
- *     declared    adds the stored defaults, if the caller only names the work
- *     change      adds the key and the time
+ * A start passes through three forms:
+ *
+ * - The *template* has the module's identifier and the queue's id. It can be stored, and used on any member.
+ * - The *declared* template also has the function's defaults. This matters if the caller names the work (a set of
+ *   durable functions) without importing its definition. The defaults then come from the *declaration* that the work's
+ *   workers have stored (`../code/declarations.ts`).
+ * - The *change* adds the key and the time, and is ready to commit.
  */
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
@@ -42,8 +48,11 @@ import { sharedCallsFeature } from '../state/shared-calls.ts'
 import { type Call, type PlannedStart, Planner } from './planner.ts'
 
 /**
- * `own`: the caller or the route has chosen the key. `open`: the start can take one from its arguments. `provisional`: the
- * caller has been told a generated key, so a run that needs another is left to its first owner (`../execute/late-key.ts`).
+ * Whether the work's defaults may still derive the run's key from its arguments:
+ * - `own`: no, the key has been chosen.
+ * - `open`: yes, and the start will use that key.
+ * - `provisional`: the caller has already been told a generated key. If the run needs another, the first worker that
+ *   claims it changes the key (`../execute/late-key.ts`).
  */
 type Keying = 'own' | 'open' | 'provisional'
 
@@ -55,8 +64,8 @@ export interface Started {
 }
 
 /**
- * `again`: the run that had the key was removed or rewritten, so the start begins again. `end-first`: the start gets the key
- * when a cancellation has ended that run.
+ * What a start does about its key. `again`: the run that had the key was removed or rewritten, so the start begins
+ * again. `end-first`: that run must be cancelled and have ended before the start gets the key.
  */
 type StartDecision =
   | { readonly kind: 'create'; readonly row: RunRow }
@@ -71,7 +80,7 @@ export interface RunTemplate extends Call, JobSettings {
 }
 
 export interface Declared {
-  /** It still has `given` if its first owner must add the defaults. */
+  /** If the defaults could not be added here, the template still has `given`, and the run's first worker adds them. */
   readonly template: RunTemplate
   /** Commit this with the start. If that fails, give its conditions to `declarations.distrust`, and begin again. */
   readonly check: RunChange
@@ -81,7 +90,7 @@ export interface Declared {
   readonly followsArguments?: boolean
   /** The stored defaults do not fit the options or arguments, so the run will fail at its first claim. */
   readonly refusal?: CardumenError
-  /** What the stored defaults say. */
+  /** The option `onConflict` of the stored defaults. */
   readonly onConflict?: OnConflict | undefined
 }
 
@@ -105,7 +114,9 @@ export interface StartParts {
   readonly workers: KnownWorkers
   /** Where the paths of this process begin, as in `Declaration`. */
   readonly root?: number | undefined
-  /** See `CodeOffer.beforeStart`. */
+  /**
+   * Publishes this member's version of the module, so that older code does not get the run (`CodeOffer.beforeStart`).
+   */
   beforeStart(this: void, module: string, url: string): Promise<void>
   /** Creates the queue if need be, and checks that this process may add jobs to it. */
   queueIdOf(this: void, queue: QueueTarget, options: RunCallOptions): Promise<string>
@@ -116,7 +127,7 @@ export interface StartParts {
 }
 
 export class Starts {
-  /** Whether any module of this system has ever moved. */
+  /** Whether any module of this system has ever been renamed (`../code/module-moves.ts`). */
   hasMoves = false
   /** Whether a run of this system has ever awaited a shared child. */
   hasSharedCalls = false
@@ -154,7 +165,7 @@ export class Starts {
   }
 
   /**
-   * Adds the defaults of the current release to the template of a caller that only names the work.
+   * Adds the work's stored defaults to the template, if its caller has not imported the work's definition.
    * @param hasCaller - a mistake in the options is thrown. Otherwise the run fails with it at its first claim.
    * @throws CardumenError `option-invalid`, and what the engine throws.
    */
@@ -194,7 +205,8 @@ export class Starts {
       let { resolved } = found
       const { job } = resolved
       if (job !== undefined && template.job === undefined) {
-        // Below another root, the path would name another queue.
+        // This process resolves paths from another root directory than the worker, so the path would name another
+        // queue.
         if (root !== this.#parts.root) return { template, check, key, onConflict }
         const kept = wasCached && given === undefined ? check : noChange
         const queue = await (isPreview ? this.#parts.existingQueueIdOf?.(job.queue) : this.#lookUp(job.queue, kept))
@@ -207,7 +219,7 @@ export class Starts {
       return { template: resolved, check, key, onConflict, followsArguments: defaults.fromArguments !== undefined }
     } catch (error) {
       if (!isCardumenError(error) || isTemporaryFor('request', error)) throw error
-      // A worker may have the right to a queue that this process lacks.
+      // Leave the defaults to the run's first worker, which may have a right to the queue that this process lacks.
       if (error.code !== 'option-invalid') return { template, check, key, onConflict }
       if (!hasCaller) return { template, check, key, onConflict, refusal: error }
       if (!wasCached) throw error
@@ -240,8 +252,8 @@ export class Starts {
   }
 
   /**
-   * Fixes the key of a start whose commit cannot check the declaration. That costs a read even if the declaration gives
-   * no key, since a later one may give one, or refuse the call.
+   * Decides the key now, for a start whose commit cannot have the condition that the declaration is unchanged. That
+   * costs a read even if the cached declaration gives no key, since a newer one may give a key or refuse the call.
    */
   async withFixedKey(plan: PlannedStart, template: RunTemplate): Promise<PlannedStart> {
     for (;;) {
@@ -251,8 +263,8 @@ export class Starts {
   }
 
   /**
-   * The template to store for another process, which will create the run.
-   * A group or a priority without a queue gets the declared one now, so that a mistake fails the call and not the run.
+   * Returns the template to store for another process, which will create the run. If the start has a group or a
+   * priority but no queue, the declared queue is added now, so that a mistake fails the call and not the run.
    * @throws CardumenError `option-invalid`, and what the engine throws.
    */
   async withFixedPlace(template: RunTemplate): Promise<RunTemplate> {
@@ -270,7 +282,7 @@ export class Starts {
     }
   }
 
-  /** Asks the engine. After false, the next start reads the declaration again. */
+  /** Asks the engine whether the declaration that was used is still current. If not, the next start reads it again. */
   isCurrent({ check }: Declared): Promise<boolean> {
     return this.#holds(check)
   }
@@ -282,7 +294,10 @@ export class Starts {
     return false
   }
 
-  /** Undefined if `check` has failed. The start's commit would find that out too, but only after the queue was created. */
+  /**
+   * Resolves to the id of a declared queue, and creates the queue if need be. Undefined if the declaration is outdated
+   * (`check`). The start's commit would find that out too, but only after the queue was created.
+   */
   #lookUp(path: string, check: RunChange): Promise<string | undefined> {
     const { knownQueueIdOf, queueIdOf } = this.#parts
     const [condition] = check.conditions
@@ -305,9 +320,10 @@ export class Starts {
   }
 
   /**
-   * The change is `noChange` if the key has a run of the same call. If a condition fails, call `declarations.distrust`,
-   * and then this again. One transaction must not have two changes for one key. The run is not read if the key was generated.
-   * @param defersDefaults - leaves the defaults of a work that is only named to the run's first owner.
+   * Returns the change that creates the run, or `noChange` if the key already has a run of the same call. If the commit
+   * fails a condition, call `declarations.distrust`, and then this again. One transaction must not have two changes for
+   * one key. A generated key is assumed to be free.
+   * @param defersDefaults - leaves the work's stored defaults to the first worker that claims the run.
    * @throws CardumenError `run-exists`, `run-cancelling`, and what the engine throws.
    */
   async changeFor(given: RunTemplate, claim: Claim, defersDefaults = false): Promise<RunChange> {
@@ -379,7 +395,10 @@ export class Starts {
     })
   }
 
-  /** Whether the start yields to a run of its function with other arguments. No commit checks this, so it asks the engine. */
+  /**
+   * Whether the start has `onConflict: 'use-existing'`, itself or through the work's defaults. It then returns a run of
+   * its function even if the arguments differ. No commit will check the defaults, so they are read from the engine.
+   */
   async usesExisting({ module, functionName }: Omit<StoredCall, 'input'>, { onConflict }: Claim): Promise<boolean> {
     if (onConflict !== 'as-declared') return onConflict === 'use-existing'
     return (await this.declarations.preview(module)).functions.get(functionName)?.onConflict === 'use-existing'

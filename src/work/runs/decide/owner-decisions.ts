@@ -1,4 +1,11 @@
-/** The decisions of an owner about a run, as plain functions of its row. */
+/**
+ * The rules that decide a run's next state while a worker executes it. They say how new steps are added to the journal,
+ * whether a failed job gets another attempt and when, and what happens after a crash or a module that does not load.
+ *
+ * They are plain functions of the run's row, without I/O. The run's *owner*, the worker that has claimed it, commits
+ * their results (`../execute/run-record.ts`), and tests can use the same rules in memory. A *loss* below is an
+ * execution whose thread or process died.
+ */
 import { backoffMs } from '../../../base/backoff.ts'
 import { chunksBySize } from '../../../base/chunks.ts'
 import type { Random } from '../../../base/random.ts'
@@ -100,7 +107,10 @@ export function commitsOf(entries: readonly Entry[], row: RunRow): (readonly Ent
   return parts
 }
 
-/** The defaults of a work that is only named may bring any number, and so may an existing run that is retried. */
+/**
+ * The most tags that the child can have, each of which takes an operation. The number is unknown if the work's stored
+ * defaults will be added, or if an existing run may be retried.
+ */
 function mostTagsOf({ settings = {}, onConflict }: Extract<Entry, { kind: 'child' }>): number {
   return settings.given === undefined && onConflict !== 'use-existing' ? (settings.tags?.length ?? 0) : tagsMax
 }
@@ -127,12 +137,15 @@ export function appended(
   return { row, parts }
 }
 
-/** Each execution notes again that its undo begins, so that is no progress since a crash or a cut-off. */
+/**
+ * Whether the entries count as progress, which resets the counts of crashes and interruptions. A note that an undo
+ * begins does not, since every execution writes it again.
+ */
 export function showsProgress(entries: readonly StoredEntry[]): boolean {
   return entries.some((entry) => entry.kind !== 'undo' || entry.note !== 'undoing')
 }
 
-/** Like `appended`, for entries that no code has produced. */
+/** Like `appended`, for bookkeeping entries that do not come from the run's function. */
 export function withNotes(before: RunRow, notes: readonly StoredEntry[]): ReturnType<typeof appended> {
   const row: DraftRow = { ...before }
   return { row, parts: addEntries(row, notes) }
@@ -165,7 +178,7 @@ function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[]
   tokens?.forEach((kind, id) => parts.push(tokenWriteOf(id, { kind, runId: runIdOf(row) })))
   arrivals?.forEach((arrival) => parts.push({ name: inboxPrefix + arrival }))
   row.tail = row.tail.length === 0 ? entries : [...row.tail, ...entries]
-  // A page counts as a record, so the mark of a retry alone stays in the tail.
+  // A row with pages counts as having begun its steps. So an entry that only marks a retry stays in `tail`.
   if (entries.some(isRecord)) {
     for (const page of chunksBySize(row.tail, bytesOf, pageBytesMax))
       parts.push({ name: pagePartOf(row.pages++), value: encodePage(page) })
@@ -181,7 +194,10 @@ function tokenChangeOf(entry: StoredEntry): { readonly id: string; readonly kind
   return id === undefined ? undefined : { id, kind: 'open' }
 }
 
-/** A job without steps has no entry that would name its member. Returns `fields` itself if the row names it already. */
+/**
+ * Adds the member that has executed the run to `recorded`, for a job without steps, which has no journal entry to name
+ * it. Returns `fields` itself if the row names the member already.
+ */
 export function withExecutor(
   fields: ReleaseFields,
   { recorded }: RunRow,
@@ -264,7 +280,7 @@ function repetitionOf(
   return { state: delayedState(run, untilMs), failures, losses: 0 }
 }
 
-/** The next attempt repeats the steps that have failed the run. */
+/** Adds an entry `retried`, so that the next attempt repeats the steps whose errors have failed the run. */
 function withRetry(entries: readonly Entry[], atMs: number): readonly Entry[] {
   return entries.findLast(isOfFunction)?.kind === 'threw' ? [...entries, { kind: 'retried', atMs }] : entries
 }
@@ -325,7 +341,10 @@ export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, rand
   return { ...counts, state: enter.waiting('release', nowMs + delayMs, { trouble: message }) }
 }
 
-/** Decides a run's state after its owner has died. A crash counts against a suspect only on trial (`../execute/trial.ts`). */
+/**
+ * Decides a run's state after its owner has died. If the run is already suspected of causing crashes, this one counts
+ * only if the run was on trial (`../execute/trial.ts`).
+ */
 export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
   const isCharged = !isSuspect(row) || (row.state.kind === 'running' && row.state.isOnTrial === true)
   const counts = { losses: crashesOf(row) + Number(isCharged), memberLosses: memberLossesOf(row) + 1 }
@@ -334,7 +353,10 @@ export function afterMemberLoss(row: RunRow, member: string, nowMs: number): Aft
   return { ...counts, state: enter.stopped(nowMs, lossMessage(counts.memberLosses, reason)) }
 }
 
-/** Decides the state of a run that was running at a backup. It has had no crash, but one with `crashes: 1` must not begin twice. */
+/**
+ * Decides the state of a run that was running when a backup was taken, after the system is restored from it. That is
+ * not a crash, but a run with `crashes: 1` must not begin twice, so it is stopped.
+ */
 export function afterRestore(row: RunRow, nowMs: number): Partial<AfterLoss> {
   if (row.crashes !== 1) return { state: interruptedState(row) }
   const message = 'The system was restored from a backup at which the run was running, and its option "crashes" is 1.'

@@ -1,8 +1,10 @@
 /**
- * Which of the live versions of a module gets a run. These functions only choose; `../code/live-workers.ts` knows what is alive.
+ * Chooses which version of the code executes a run when workers with several versions are alive, as during a
+ * deployment. These functions only choose; `../code/live-workers.ts` knows which workers are alive.
  *
- * A run goes to the newest version. If it is incompatible with that version, it goes to the newest version that it has
- * not tried. It goes to a version older than the last that executed it only if all live versions are older.
+ * A run goes to the newest version. A version may turn out to be incompatible with it, for example because the function
+ * no longer asks for the recorded steps. The run then lists that version in its `misfits`, and goes to the newest one
+ * that it has not tried. It goes to a version older than the last that executed it only if all live versions are older.
  */
 import type { Address } from '../../../base/identifiers.ts'
 import type { RunDeclaration } from '../../model/run-defaults.ts'
@@ -20,9 +22,11 @@ export interface LiveCode {
   readonly defaults?: readonly (readonly [defaults: RunDeclaration, functions: readonly string[]])[] | undefined
   /** Where a program imported the module from. Members on that host that offer threads load it from there. */
   readonly imported?: { readonly url: string; readonly host: string | undefined; readonly digest: string } | undefined
-  /** The member leaves the runs to members that offer threads, unless no other member has this version. */
+  /**
+   * The member leaves the runs to members that offer their threads, such as daemons, unless no other has this version.
+   */
   readonly isStandby?: boolean | undefined
-  /** Set under a former name: the module to which the runs have moved, and whose code this is (`../code/module-moves.ts`). */
+  /** Set if this entry is for a former name of a renamed module: its new name (`../code/module-moves.ts`). */
   readonly movedTo?: string | undefined
   /** The module recently failed to load on the member. */
   readonly isFailing?: boolean | undefined
@@ -65,7 +69,10 @@ export function routeAmong<Each extends Candidate>(
   return { eligible: newestOf(untried.length > 0 ? untried : allowed), mayFit: untried.length > 0 }
 }
 
-/** The item of `misfits` for this code. A work's version does not cover its helpers, so its item includes the member. */
+/**
+ * The item of `misfits` for this code. The version of a work does not cover the helper code that its functions call.
+ * Two members with one version may therefore differ, so the item includes the member.
+ */
 export function incompatibilityOf(module: string, version: string, member: Address): string {
   return workNameOf(module) === undefined ? version : `${version} ${member}`
 }
@@ -80,7 +87,10 @@ export function hasTried(module: string, tried: readonly string[], { version, re
   return tried.includes(incompatibilityOf(module, version, worker.address))
 }
 
-/** The items of `misfits` for the candidates whose code may or may not be one that the run has tried. */
+/**
+ * The items of `misfits` for the candidates that have the same version as code which the run has tried, but state no
+ * release. Their helper code may or may not be the same.
+ */
 export function lookalikesAmong(candidates: readonly Candidate[], module: string, tried: readonly string[]): string[] {
   if (workNameOf(module) === undefined) return []
   return candidates

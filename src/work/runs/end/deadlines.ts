@@ -1,7 +1,11 @@
 /**
- * Acts on the deadline of a run that has no owner, and may not get one soon: it waits in a queue, it is stopped, or no
- * member has its code or room for it. The oldest worker does this. So does a caller that waits for
- * the result, since there may be no worker.
+ * Enforces the deadline (`deadlineMs`) of a run that no worker is executing. A worker enforces the deadlines of its own
+ * runs. But a run may miss its deadline while it waits in a queue, is stopped, or finds no worker with its code or a
+ * free slot.
+ *
+ * If no step has begun, the run fails at once. Otherwise it leaves its queue and becomes ready, so that a worker can
+ * run its cleanup. The oldest worker calls this. So does a caller that waits for the result, since there may be no
+ * worker.
  */
 import { outcomeOfCancellation } from '../../model/execution-messages.ts'
 import { workNameOf } from '../../../platform/work-modules.ts'

@@ -1,8 +1,10 @@
 /**
- * Starts the function that `onFailure` names, as a child of the run that has failed.
+ * Starts the *failure handler* of a run that has failed for good: the function that its option `onFailure` names. The
+ * handler is a durable run itself. It is a child of the failed run, and gets the error and a description of that run as
+ * its arguments.
  *
- * One commit stores the failure, creates the handler's run, and notes that in the failed run's row. So no crash loses or
- * repeats the start. `unhandled-failures.ts` finds the failures that were stored without their handler.
+ * One commit stores the failure, creates the handler's run, and notes that in the failed run's row. So no crash can
+ * lose or repeat the start. `unhandled-failures.ts` finds the failures that were stored without their handler.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { recoverWith } from '../../../base/cardumen-error.ts'
@@ -105,7 +107,10 @@ export async function startOfHandler(
   return together(check, startOf(key, first))
 }
 
-/** A handler has the defaults of the current release. Like a schedule, it stays in its region where instances disagree. */
+/**
+ * Adds the handler's defaults, which are those of the current release. If processes of one release declare different
+ * queues, as in different regions, this worker's own defaults apply, so that the handler stays in its region.
+ */
 async function declaredFor(starts: Starts, given: RunTemplate, own: Declaration | undefined): Promise<Declared> {
   if (own === undefined) return await starts.declared(given)
   const known = await starts.declarations.of(given.module)

@@ -1,7 +1,10 @@
 /**
- * Reports runs that have failed, have stopped or owe an undo, in the log and through the hooks of their work.
+ * Tells people about a run that has failed, has stopped, or owes an undo (a compensation that should have run and has
+ * not succeeded). It writes a line to the log, with a limit on their rate, and calls the hooks `onFailed` and
+ * `onUndoOwed` of the run's work.
  *
- * The member that has committed the state reports it, so a crash right after the commit loses the report.
+ * The member that has committed the state reports it, or asks a worker that has the hooks to do so. Reports are not
+ * durable: a crash right after the commit loses one. `failure-handlers.ts` is the durable way to react to a failure.
  */
 import { type BackgroundOwner, reportAs } from '../../../base/background-errors.ts'
 import type { CardumenError } from '../../../base/cardumen-error.ts'
@@ -145,7 +148,10 @@ export class FailureReports {
     await work?.onFailed?.(error, { ...(await this.#workRunOf(key, row)), state })
   }
 
-  /** A new run under the same key does not wait for the handler of the earlier one. */
+  /**
+   * Warns if a failure handler has ended after a new run with the failed run's key succeeded. The new run does not wait
+   * for the handler, which may therefore have overwritten its work.
+   */
   async #reportIfLate(key: string, row: RunRow): Promise<void> {
     const { module, functionName, state } = row
     const handledKey = handledKeyOf({ key, row })

@@ -1,4 +1,12 @@
-/** Removes ended runs when their retention is over, or sooner on request. Every write is conditional, so two members may do this at once. */
+/**
+ * Deletes ended runs when their *retention* is over, which is the time for which a run and its result are kept. The
+ * oldest worker does this every few seconds, in a pass called the *sweep*. `purgeRuns` deletes runs sooner, at a user's
+ * request.
+ *
+ * The store removes most expired runs in bulk. It skips those with the flag `triggered`, which need a check here first:
+ * debounced or throttled runs, and children that a parent may still need. Every write is conditional, so two members
+ * may sweep at once.
+ */
 import { reportAs } from '../../../base/background-errors.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -65,16 +73,17 @@ async function removeUnflagged({ engine, clock }: Sweeper, untilMs: number, sign
   while (!signal.aborted) {
     const beganMs = clock.now()
     if ((await engine.runs.removeExpired(untilMs, runsAtOnce)) === 0) return
-    // Other writers wait for each piece, so they get half of the time.
+    // Each batch of deletions blocks other writers, so pause for as long as it took.
     const pauseMs = Math.min(pauseMsMax, Math.ceil(clock.now() - beganMs))
     await sleep(clock, pauseMs, signal, { background: true }).catch(() => undefined)
   }
 }
 
 /**
- * A debounced or throttled run keeps its flag until the key that points to it is deleted, and a child until its parent no
- * longer needs it. Resolves to whether any has changed.
- * No index has these runs by their expiry, but they come first among all runs once the others are removed.
+ * Clears the flag of the expired runs that can now be removed, and resolves to whether any run has changed. A debounced
+ * or throttled run keeps its flag until the row that points to it is deleted, and a child until its parent no longer
+ * needs it. No index has just these runs by their expiry, but they come first among all runs once the others are
+ * removed.
  */
 async function unflagTriggered(engine: Engine, untilMs: number, signal: Signal): Promise<boolean> {
   if (signal.aborted || (await engine.runs.count({ flag: 'triggered' }, [], 1)).length === 0) return false

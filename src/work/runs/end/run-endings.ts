@@ -1,4 +1,10 @@
-/** Tells callers when runs have ended or stopped. */
+/**
+ * Waits until a run has ended or stopped, which is what `run.result()` does. It watches the run's row in the store, so
+ * it works in any process, whichever worker executes the run.
+ *
+ * If another run has taken the key meanwhile, the caller still gets the outcome of the run that it meant, as long as
+ * that is kept. If the run's deadline passes and no worker acts on it, the caller enforces it (`deadlines.ts`).
+ */
 import { reportAs } from '../../../base/background-errors.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import { linkedSignal, type Signal } from '../../../base/signal.ts'
@@ -21,7 +27,7 @@ import {
 
 export type FinalState = Extract<StoredState, { readonly kind: 'done' | 'failed' | 'cancelled' | 'stopped' }>
 
-/** The oldest worker gets this long to act on a deadline. */
+/** After a run's deadline, the oldest worker gets this long to enforce it before the waiting caller does. */
 const deadlineGraceMs = 1_000
 
 export class Endings {

@@ -1,9 +1,10 @@
 /**
- * Starts the handlers of failures that were stored without them: by a worker whose code declares none yet, or by a caller
- * that has enforced a deadline before the work was first served. Older rows lack them too.
+ * A background task that starts missing failure handlers. A function's `onFailure` handler is normally started in the
+ * commit that stores the failure (`failure-handlers.ts`). That does not happen if the worker's code declares no handler
+ * yet, or if a caller has enforced a deadline before the work was first served. Older rows lack their handlers too.
  *
- * One worker of each work that has handlers reads its recent failures. `durable/handled/MODULE` has its progress, so that
- * the next such worker continues from there, however short the lives of both are.
+ * So one worker of each work that has handlers regularly reads the work's recent failures. It saves its progress in
+ * `durable/handled/MODULE`, so that the next such worker continues from there, even if both are short-lived.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -18,9 +19,9 @@ import { foundPages, hasEnded, readableRunsAt, readableRunsOf, type RunRow, type
 import { asHandled, type HandlerParts, isUnhandled, startOfHandler } from './failure-handlers.ts'
 import { sweepEveryMs } from './retention.ts'
 
-/** A run with a retention of 0 is found before it is removed. */
+/** Searches are more frequent than sweeps, so a run with a retention of 0 is found before it is deleted. */
 const searchEveryMs = sweepEveryMs / 2
-/** A failure is committed some time after the time that it has, and clocks differ. */
+/** Each search goes back this far, since a failure is committed some time after its timestamp, and clocks differ. */
 const overlapMs = 30_000
 const runsAtOnce = 128
 
@@ -50,7 +51,7 @@ export async function handleFailuresOf(
     if (handlers === undefined) return
     const { fromMs, lastBeganMs } = (progress ??= progressIn(await engine.get(key)))
     const count = await handleSince(parts, module, handlers, Math.min(fromMs, beganMs - overlapMs), signal)
-    // The search after an outage may overtake the commits that have waited for its end, so each period is searched again.
+    // After an outage, a search may run before failures that were waiting to commit. So each period is searched twice.
     progress = { fromMs: lastBeganMs === undefined ? fromMs : lastBeganMs - overlapMs, lastBeganMs: beganMs }
     if (count > 0 && !signal.aborted)
       await engine.transact({ then: [{ kind: 'put', key, value: encodeRow(progress) }] })
@@ -99,7 +100,10 @@ async function handle(parts: Parts, handlers: readonly DeclaredHandler[], run: S
   for (const later of await readableRunsAt(engine, [run.key])) await handle(parts, handlers, later)
 }
 
-/** A new handler gets no earlier failures, except those of runs that have waited in vain for the work's first worker. */
+/**
+ * A newly declared handler is not started for earlier failures. The exception is a run that failed before the work had
+ * any worker.
+ */
 export function appliesTo(handler: DeclaredHandler, { functionName, state, versions }: RunRow): boolean {
   if (handler.functionName !== functionName || !hasEnded(state)) return false
   return state.atMs >= handler.sinceMs || (handler.isOfFirstVersion && versions.length === 0)

@@ -1,6 +1,14 @@
 /**
- * Relays between one execution and the rows of its run: commits what the thread reports, and passes on what arrives in the
- * inbox. Events only note what has happened, and one loop acts on them, so no two writes of a run overlap.
+ * Connects a running durable function to the stored state of its run. An *execution* is one call of the function on a
+ * thread. While it lasts, this relay commits what the thread reports, such as the result of each step, and then tells
+ * the thread that it may continue. In the other direction, it passes on messages, the outcomes of children and
+ * cancellations from the run's inbox. `owned-run.ts` creates a relay for each execution.
+ *
+ * The `onX` handlers only note what has happened. The single loop in `run` acts on that, so no two writes of a run
+ * overlap.
+ *
+ * An execution is *parked* if its run waits in the store without an owner, while the function stays in memory
+ * (`parked-executions.ts`). The relay then lives on, and is attached to the run again at the next claim.
  */
 import type { Wakeup } from '../../../base/wakeup.ts'
 import type { Arrival, Entry, Execution, ExecutionEnd, ExecutionEvents, Suspension } from '../../model/journal.ts'
@@ -14,7 +22,7 @@ import type { Trial } from './trial.ts'
 import { type JobFailure } from '../../../platform/workers.ts'
 import { passShared } from './undo-record.ts'
 
-/** A parked execution keeps this many lines for its next owner. */
+/** The most items of output, such as log lines, that a parked execution buffers until its run is claimed again. */
 const heldOutputMax = 256
 
 interface Annotation {
@@ -22,7 +30,7 @@ interface Annotation {
 }
 
 export class Relay implements ExecutionEvents {
-  /** The parked execution needs an owner again. */
+  /** The parked function has continued, so its run must be claimed again. */
   hasGoneOn = false
   #record: RunRecord
   /** What a parked execution waits for, until that is stored. */
@@ -34,7 +42,7 @@ export class Relay implements ExecutionEvents {
   #needsClaim = false
   #shieldsCalls = false
   #annotation: Annotation | undefined
-  /** The databases with receipts that have yet to be noted. */
+  /** The databases in which the function has used `step.transaction`, and which have yet to be noted in the engine. */
   #databases: Set<string> | undefined
 
   constructor(record: RunRecord) {
@@ -70,7 +78,7 @@ export class Relay implements ExecutionEvents {
     execution.unpark(record.origin)
   }
 
-  /** Gives the run up and returns true, unless it has something to do already. */
+  /** Stores the run as waiting, gives it up and returns true. Returns false if the run already has something to do. */
   async #park(wait: Suspension, execution: Execution): Promise<boolean> {
     const record = this.#record
     this.#wait = undefined
@@ -149,8 +157,9 @@ export class Relay implements ExecutionEvents {
   }
 
   /**
-   * A caller that cancels or pauses takes the deletion of the notification as a promise that nothing more begins. So
-   * the function's thread hears of a cancellation before the deletion, and a job that has not begun also hears of a pause.
+   * Reads the inbox and deletes the notification about it. A caller that cancels the run or pauses its queue takes that
+   * deletion as a promise that nothing more begins. So the function's thread is told of a cancellation before the
+   * deletion, and a job that has not begun is first checked for a pause.
    */
   async #refreshInbox(execution: Execution): Promise<void> {
     const record = this.#record
@@ -207,11 +216,13 @@ export class Relay implements ExecutionEvents {
         else if (entries !== undefined) {
           this.#entries = undefined
           await record.write(entries)
-          // The body of a passed undo must not begin. The next execution finds the note.
+          // If a fork still relies on a step, its undo passes to that run, and must not begin here. So this execution
+          // ends, and the next one finds a note about that in the journal.
           if (record.row.hasUndos === true && (await passShared(record, begunUndosOf(entries))))
             return { kind: 'again', entries: [] }
           if (record.mayBeOverdueAbove) await this.#heedDeadlinesAbove(execution)
-          // The message that takes the place of a refused one must arrive before the function goes on.
+          // The run has refused a message, and another with the same key may replace it. That must arrive before the
+          // function goes on.
           if (record.isInboxStale && entries.some((entry) => 'refuses' in entry)) await this.#refreshInbox(execution)
           // The process may have been paused since the commit, and a former owner must not begin the next step.
           if (!member.ownership.mayAct()) await member.ownership.whenHeld(closed)

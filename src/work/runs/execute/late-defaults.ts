@@ -1,4 +1,11 @@
-/** Gives a run the defaults of its function by its first claim, if no declaration of that function counted at its start. */
+/**
+ * Applies a function's declared defaults, such as its queue and its attempts, to a run that was started without them.
+ *
+ * A caller that names a work without importing it normally gets the defaults from the declaration that the work's
+ * workers have stored. If there was none for the function, as before the first deployment, the run is stored with
+ * `given`: the list of options that the caller has set itself. The first worker that claims the run fills in the rest
+ * here, before it calls the function.
+ */
 import { isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -38,7 +45,10 @@ export async function applyDefaults(record: RunRecord, work: LocalWork, defaults
   }
 }
 
-/** A start that knows the function asks its schemas before it looks for values in the arguments. So their error comes first. */
+/**
+ * An ordinary start checks the arguments against their schemas before it derives options from them. So if both fail,
+ * the run should fail with the schema's error.
+ */
 async function refusalOfInput({ row, context }: RunRecord, work: LocalWork): Promise<unknown> {
   const input = await context.retry(() => context.contents.load(row.input))
   return await work
@@ -48,7 +58,8 @@ async function refusalOfInput({ row, context }: RunRecord, work: LocalWork): Pro
 
 async function resolveLate(record: RunRecord, defaults: RunDeclaration): Promise<unknown> {
   const { key, row, context } = record
-  // A run that may have used a step key or an offset of its events keeps them.
+  // A run that may have begun may have used the idempotency keys of its steps, or the offsets of its events. Both
+  // depend on its key and its instance, so those must not change.
   const mayHaveBegun = !isUntouched(row) || row.hasOutput === true
   const lacksKey = defaults.fromArguments?.key !== undefined && hasProvisionalKey(record)
   if (lacksKey && mayHaveBegun)
@@ -65,8 +76,9 @@ async function resolveLate(record: RunRecord, defaults: RunDeclaration): Promise
 }
 
 /**
- * Moves the work's ready runs to their declared queues without claiming them. A claim would need a slot of the serving that
- * takes runs without a queue, which a long job of another queue may hold. Two members may do this at once.
+ * Moves the work's ready runs to their declared queues without claiming them. A claim would need a slot of the `serve`
+ * call that takes runs without a queue, and a long job of another queue may be holding that slot. Two members may do
+ * this at once.
  */
 export async function moveToQueues(context: RunContext, module: string, signal: Signal): Promise<void> {
   const { engine, offer } = context
@@ -97,7 +109,7 @@ async function resolutionOf(
   const start = { ...row, deadlineMs, tags: ownTagsOf(row) }
   const { resolved, key: declaredKey = key } = resolveStored(start, defaults, { input, takesKey })
   const { job, retries, attemptTimeoutMs, crashes, tags } = resolved
-  // A child has its parent's retention so far.
+  // Until now, a child has had its parent's retention.
   const kept = retentionOfChild(row, { type: row.parent?.awaits === true ? 'call' : 'start', retention: resolved })
   const least = { done: row.throttledMs, failed: row.throttledMs, cancelled: row.throttledMs }
   const { retentionMs, retentionByOutcome } = retentionFor(retentionTimesOf(kept), least)

@@ -1,9 +1,13 @@
 /**
- * Starts a run again under the key that its arguments give, if its caller could not know that key.
+ * Moves a run to the key that its function derives from the arguments (`fromArguments`), if the caller could not know
+ * that key. Such a run was started under a generated, *provisional* key. The first worker that claims it finds the
+ * right key (`late-defaults.ts`), and calls this before the function begins.
  *
- * One commit creates the successor, unless that exists, and ends the provisional run with a reference to it. Every route
- * that takes a key follows the reference (`../read/stored-keys.ts`). A run that already has messages passes them on before it
- * ends, and has the reference in `passesTo` meanwhile, so that a cancellation does not leave the successor running.
+ * One commit creates the *successor* under the right key, unless that run exists, and ends the provisional run with a
+ * reference to it. Every operation that takes a key follows the reference (`../read/stored-keys.ts`).
+ *
+ * A provisional run that already has messages passes them on before it ends. Meanwhile it has the reference in
+ * `passesTo`, so that a cancellation reaches the successor too.
  */
 import { CardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -112,14 +116,14 @@ async function successorOf(
 async function passMessages(record: RunRecord, key: string): Promise<void> {
   const { engine, retry } = record.context
   for (const { id } of record.inbox.values()) {
-    // A spare that is stored meanwhile keeps the message from being removed.
+    // The removal fails if another message with the same key (a spare) has been added meanwhile. It is then repeated.
     for (;;) {
       const unread = await retry(() => readUnread(engine, record.key, id))
       if (unread === undefined) break
       const { part, item } = unread
       if ((await retry(() => passMessage(record, key, item)).catch(recoverWith('ended', 'run-ended'))) === 'ended')
         return
-      // The successor has the receipt now, and so decides what a later message with this key counts for.
+      // The successor now deduplicates messages with this sender's key, so this run's receipt for it is removed.
       const receipts = item.senderKey === undefined ? [] : [{ name: sentPrefix + item.senderKey }]
       const removal = changeOfRun({ key: record.key, parts: [{ name: part.name }, ...receipts] })
       await record.update({}, together(partUnchanged(record.key, part.name, part), removal))

@@ -1,9 +1,13 @@
 /**
- * What an owner does with a run that it cannot execute: the code is missing, does not load or does not fit, or the thread
- * was lost. Each function gives the run up, unless it resolves to code.
+ * Decides what a worker does with a claimed run that it cannot execute. The code may be missing, may fail to load, or
+ * may not match the steps in the run's journal, or the thread may have died. `owned-run.ts` calls these functions.
+ *
+ * Unless a function finds other code to execute, it gives the run up in one of three ways. It passes the run to a
+ * worker with other code, lets it wait for a while or for a deployment, or stops it until an operator steps in. The
+ * row's `misfits` lists the versions of the code that have proved incompatible with the run.
  *
  * A run that is cancelled or past its deadline is never left stopped. It ends instead, with a remark that it could not
- * clean up. While no code of its module is alive at all, it waits, since that may be a gap between two deployments.
+ * clean up. But while no worker has its module at all, it waits, since that may be a gap between two deployments.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { withoutSecrets } from '../../../base/redaction.ts'
@@ -27,7 +31,10 @@ const pinnedCodeGraceMs = 5_000
 const unreadableGraceMs = 60_000
 const absentVersionsKeptMax = 8
 
-/** Opens the bundle of a run whose version this member lacks. Without a bundle, the run waits for its code. */
+/**
+ * For a run whose version this member lacks: opens the stored copy (the bundle) of the version that the run is pinned
+ * to. If there is none, the run is given up to wait for its code.
+ */
 export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Promise<Code | void> {
   const { module, pin, deadlineAtMs } = record.row
   try {
@@ -50,7 +57,7 @@ export async function bundleOrSetAside(record: RunRecord, own: OfferedCode): Pro
 }
 
 export async function onLost(record: RunRecord, reported: JobFailure, used: Code): Promise<void> {
-  // It may quote what a module has thrown while it was loading, or what has ended its thread.
+  // Remove secrets, since the message may quote what a module has thrown while loading, or what has ended its thread.
   const failure = { ...reported, message: withoutSecrets(reported.message) }
   const { code, message, executed } = failure
   if (code === 'address-unknown' || code === 'closed')
@@ -78,8 +85,9 @@ async function onLoadFailed(record: RunRecord, failure: JobFailure, code: Code):
 }
 
 /**
- * Passes the run on to other live code. If there is none, the run waits after a rollback, and is stopped otherwise.
- * A work's callers may be deployed before its workers, so its run also waits for a function that is still unknown.
+ * Deals with code that lacks the run's function, or does not match its recorded steps. It passes the run on to other
+ * live code. If there is none, the run is stopped, with two exceptions in which it waits for a deployment: after a
+ * rollback, and if a work lacks the function, since callers may be deployed before workers.
  */
 export async function onIncompatible(
   record: RunRecord,
@@ -92,7 +100,8 @@ export async function onIncompatible(
   const { module, deadlineAtMs, pin } = record.row
   const misfits = incompatibilitiesWith(record, code)
   if ((await retry(() => workers.routeOf({ ...record.row, misfits }))).mayFit) return await record.release({ misfits })
-  // No other code has the undo of a failing run, so the run goes back to the code under which it has failed.
+  // The run has failed, and was passed around in search of code that has its undo. None has, so it goes back to the
+  // code under which it failed.
   if (record.row.seeksUndo === true && (record.cancelReason ?? record.row.endedAs) === undefined)
     return await record.release({ misfits: undefined, referredTo: undefined, seeksUndo: false })
   const known = await retry(() => order.of(module))
@@ -126,8 +135,9 @@ export async function seekUndo(record: RunRecord, entries: readonly Entry[], cod
 }
 
 /**
- * The live code that the run does not fit, including this member's. While the run stands still, it also keeps the latest
- * versions that are not alive, since workers on demand may bring those back at every call.
+ * The new value of `misfits`: the live code that the run does not fit, including this member's. While the run makes no
+ * progress, the list also keeps the latest versions that are not alive, since short-lived workers (`workOff`) may bring
+ * those back at every call.
  */
 function incompatibilitiesWith({ context: { member, workers }, row }: RunRecord, { version }: Code): readonly string[] {
   const { module, misfits = [] } = row

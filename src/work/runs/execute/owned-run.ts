@@ -1,6 +1,14 @@
 /**
- * One run while this member owns it: chooses its code and executes it, again and again, until it ends or only waits.
- * `execution-relay.ts` attends to each execution, and `obstacles.ts` to a run that cannot be executed.
+ * Drives one run from the moment that this worker has claimed it until the worker gives it up. During that time the
+ * worker is the run's *owner*, and no other process executes it.
+ *
+ * The owner chooses the version of the code, reads the run's journal (its recorded steps) and its inbox, and calls the
+ * function on a thread. One such call is an *execution*: it replays the recorded steps, and then continues. The owner
+ * stores how the execution ended. Usually the run has then finished, or waits for a timer, a message or a child. If it
+ * is still running, as after `step.continueAs`, the owner executes it again.
+ *
+ * `execution-relay.ts` handles the traffic during an execution, `run-record.ts` makes the writes, and `obstacles.ts`
+ * deals with a run that cannot be executed.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { outcomeOfCancellation } from '../../model/execution-messages.ts'
@@ -46,7 +54,8 @@ import type { Trial } from './trial.ts'
 import { endAsBefore, passShared } from './undo-record.ts'
 
 /**
- * One `differs` is normal: a thread asks to have its computed imports confirmed. More mean that files are being edited.
+ * How many executions may end with `differs`, which means that the thread has found other files than expected. Once is
+ * normal: a thread asks to have its computed imports confirmed. More mean that files are being edited.
  */
 const differencesMax = 3
 
@@ -56,16 +65,22 @@ export interface ClaimedRun {
   readonly sentAtMs: number
   /** The parts that came with the claim. Undefined unless they include the whole inbox. */
   readonly parts: readonly RunPart[] | undefined
-  /** The store must learn that the run is no longer held before it begins (`mayBeginUnrecorded`). */
+  /** The run was prefetched, and a write must show that it is about to begin (`mayBeginUnrecorded`). */
   readonly mustConfirm?: boolean
-  /** Others read `hasSteps` from the claim. `run` lacks it, since its owner knows that no step has begun. */
+  /**
+   * The claim has stored `hasSteps` in advance, which saves a commit before the first step. `run` lacks that field,
+   * since the owner knows that no step has begun.
+   */
   readonly isMarked?: boolean
 }
 
-/** Gives up the run's slot. If it returns a promise, the outcome of a run without steps should wait for that. */
+/**
+ * Frees the run's slot. If it returns a promise, a run without steps should wait for that before it stores its outcome,
+ * so that the outcome shares a commit with the next claim.
+ */
 export type FreeSlot = () => Promise<void> | undefined
 
-/** How a close has found a run that had begun. */
+/** Describes a run that had begun when its worker closed, and was therefore interrupted. */
 export interface CutOff {
   /** Set if the time of `workOff` was up: whether the unfinished work has had the whole call, or only its rest. */
   readonly call: 'whole' | 'rest' | undefined
@@ -73,7 +88,7 @@ export interface CutOff {
   readonly isEnding: boolean
 }
 
-/** What earlier executions have left for the next. */
+/** The run's history, which the next execution replays. */
 interface Past extends Pick<ExecutionRequest, 'input' | 'journal' | 'resumes' | 'earlierEvents'> {
   /** The code comes before the run's latest version in the order of releases. */
   readonly isOlder: boolean
@@ -142,7 +157,10 @@ export class OwnedRun {
     return error.code === 'content-missing' ? postpone(record, error.message) : stop(record, error.message)
   }
 
-  /** Call this when the inbox may have changed. A spurious call costs one write, which also checks the fence. */
+  /**
+   * Call this when the run's inbox may have changed. A needless call costs one write, which also checks that this
+   * member still owns the run.
+   */
   notifyInboxChanged(): void {
     this.#record.isInboxStale = true
     this.#record.wakeup.wake()
@@ -165,12 +183,15 @@ export class OwnedRun {
     return { call: context.shortLife.isEarly(this.#turnAtMs) ? 'whole' : 'rest', isEnding }
   }
 
-  /** Since when the run has been at its present step. */
+  /** When the run last made progress, or else when it was claimed. */
   get #turnAtMs(): number {
     return this.#record.progressedAtMs ?? this.#claimedAtMs
   }
 
-  /** A run has one route. If that names its code, it cannot also keep this call from claiming the run again. */
+  /**
+   * The time left in this call of `workOff`. A run that needs more is left to the next call by giving it a special
+   * route. A run has only one route, so this is undefined for a run whose route is already in use, as for a pinned one.
+   */
   get #timeLeft(): TimeLeft | undefined {
     const { row, context } = this.#record
     if (context.shortLife === undefined || routeOf(row) !== '') return undefined
@@ -194,7 +215,7 @@ export class OwnedRun {
     this.#record.owned.forget()
   }
 
-  /** Undefined if the run now belongs to other code. */
+  /** The code for the next execution. Undefined if the run should now go to a worker with other code. */
   async #nextCode(): Promise<OfferedCode | undefined> {
     const { row, context } = this.#record
     const code = await context.offer.codeOf(row.module, row.job?.queue)
@@ -202,7 +223,9 @@ export class OwnedRun {
     return (await context.retry(() => context.workers.referralOf(row))) === undefined ? code : undefined
   }
 
-  /** Executes the run once. If it is still running afterwards, it needs another execution. */
+  /**
+   * Takes the run one stage further, usually by executing it once. If it is still running afterwards, call this again.
+   */
   #advance(own: OfferedCode | undefined): Promise<unknown> {
     const record = this.#record
     if (own === undefined) return record.release()
@@ -246,7 +269,8 @@ export class OwnedRun {
     if (this.#execution === undefined) return await record.release()
     // `workOff` may have been called since the request was made.
     if (request.timeLeft === undefined) this.onTimeLimited()
-    // No other job may block the event loop between the freshness check and a job's first line.
+    // A job begins synchronously. Otherwise another job could block the event loop between the check above and this
+    // job's first line, and a pause or a cancellation in that time would be missed.
     this.#execution.begin(record.row.job === undefined ? 'soon' : 'now')
     const end = await relay.run(this.#execution, this.#trial)
     if (end === 'parked') return this.#onParked({ code: own, executionId, execution: this.#execution, relay })
@@ -255,7 +279,7 @@ export class OwnedRun {
     await this.#onEnd(end, code, executionId)
   }
 
-  /** The limit of the run's attempt, if that fits only the next call of `workOff`. */
+  /** The time limit of the run's attempt, if that is too long for the rest of this `workOff` call but fits the next. */
   #missingTimeOf({ timeLeft, attemptLimit }: ExecutionRequest): number | undefined {
     const { cancelReason, nowMs } = this.#record
     if (timeLeft === undefined || timeLeft.isEarly || attemptLimit === undefined || cancelReason !== undefined)
@@ -274,7 +298,8 @@ export class OwnedRun {
     const { code, executionId, execution, relay } = parked
     this.#execution = execution
     this.#record.code = code
-    // The thread may be ending the execution at this moment, and would then miss a cancellation.
+    // The thread may be ending the execution at this moment, and would then miss a cancellation. So assume that it
+    // knows of none.
     this.#knewOfCancel = false
     this.onTimeLimited()
     relay.unpark(this.#record, execution)
@@ -289,7 +314,10 @@ export class OwnedRun {
     else this.#parked.add({ ...parked, key, row })
   }
 
-  /** The slot is free from here on, so that the claim of the next run shares a commit with this outcome. */
+  /**
+   * The function has returned or thrown. Its slot is freed now, so that the claim of the next run shares a commit with
+   * this outcome.
+   */
   #onReturned(end: Outcome, beganAtMs: number): Promise<void> | undefined {
     const { row, context } = this.#record
     const isPlain = !hasRecords(row) && end.entries.length === 0
@@ -300,7 +328,9 @@ export class OwnedRun {
     return isPlain ? nextClaim : undefined
   }
 
-  /** Looks for a cancellation, a pause or a withdrawal that has come since the claim. */
+  /**
+   * Checks again, before the run begins, whether it was cancelled or removed from its queue, or the queue was paused.
+   */
   async #lookAgain(): Promise<void> {
     const record = this.#record
     const { member } = record.context
@@ -318,10 +348,12 @@ export class OwnedRun {
     let history = await record.history(warm)
     const undos = row.hasUndos === true ? openUndosOf(history.journal) : []
     record.hasFailedUndo ||= undos.some(({ reason }) => reason === 'failed')
-    // An earlier owner may have stored that an undo begins, and crashed before it looked for forks.
+    // A step must not be undone while a fork relies on it. An earlier owner may have stored that an undo begins, and
+    // crashed before it checked that.
     const begun = undos.flatMap(({ id, isDue }) => (isDue === true ? id : []))
     const hasPassed = begun.length > 0 && (await passShared(record, begun))
-    // A retry, or a note about an undo, changes what the earlier entries mean.
+    // `warm` means that a thread still has the function in memory, and needs only the new entries. But a retry, or a
+    // note about an undo, changes what the earlier entries mean, so the whole journal must be replayed.
     if (
       hasPassed ||
       (warm !== undefined && history.journal.some(({ kind }) => kind === 'retried' || kind === 'undo'))
@@ -342,7 +374,8 @@ export class OwnedRun {
     const { deadlineAtMs, traceContext, continuation } = row
     const hasNoStep = isUntouched(row)
     const relation = compareCode(row, code, past.isOlder)
-    // Record the cut-off now: it may be known only from the count of losses, which a wait resets.
+    // Record now that the previous execution was interrupted. That may be known only from `losses`, which is reset when
+    // the run next waits.
     if (relation.wasCutOff === true) record.onCutOff()
     record.code = code
     this.#knewOfCancel = record.isCancelAsked
@@ -385,7 +418,10 @@ export class OwnedRun {
     }
   }
 
-  /** If the bundle or the files have changed meanwhile, nothing is written, and the next execution asks again. */
+  /**
+   * Pins the run to this version of the code. For a module, it first stores a bundle of the files. If the bundle or the
+   * files have changed meanwhile, nothing is written, and the next execution asks again.
+   */
   async #pin(code: Code): Promise<void> {
     const record = this.#record
     const { module } = record.row
@@ -398,7 +434,7 @@ export class OwnedRun {
   #onEnd(end: ExecutionEnd | undefined, code: Code, executionId: number): Promise<unknown> {
     const record = this.#record
     if (end?.kind === 'again' && end.needsPin === true) return this.#pin(code)
-    // The ownership is lost, and this write fails with the reason.
+    // This member has lost the run. The write fails, and so throws the right error.
     if (end === undefined) return record.refreshInbox()
     if (end.kind === 'lost') return onLost(record, end.failure, code)
     if ((record.row.loadFailures ?? record.row.obstructedAtMs) === undefined)
@@ -481,7 +517,10 @@ export class OwnedRun {
     if (++this.#differences >= differencesMax) await postpone(this.#record, `${file ?? code.url} keeps changing.`)
   }
 
-  /** Ends the run, or restarts it for an unread message that would have started a new run had it come a moment later. */
+  /**
+   * Ends the run. If a start has sent it a message that is still unread, the function is called again instead, since a
+   * moment later that start would have created a new run (`../start/start-with-message.ts`).
+   */
   async #onDone(end: Outcome, code: Code): Promise<void> {
     const record = this.#record
     if (end.entries.length === 0 && isUntouched(record.row) && isDeclaredWithSteps(record.row, code))

@@ -1,10 +1,14 @@
 /**
- * The executions of waiting runs whose code may still be working, for example because it has set a timer.
+ * Keeps the functions of waiting runs in memory while they may still be doing something outside of steps.
  *
- * Nothing tells whether the function awaits that timer, so its run waits in the store like any other, without a slot.
- * Its execution is *parked*: it stays on its thread, but gets no outcome and begins no step. If the function goes on,
- * the run becomes ready. If this member then claims it, the same execution continues. Any other member replays it, and
- * keeps the slot during the await, which is no longer a guess.
+ * When a durable function only waits for a sleep, a message or a child, its run is stored as waiting, and frees its
+ * slot. But the function may also have set an ordinary timer, for example, and nothing tells whether it awaits that. So
+ * the run waits in the store like any other, while its execution (this call of the function) is *parked*: it stays on
+ * its thread, but gets no outcome and begins no step.
+ *
+ * If the function then continues by itself, the run becomes ready. If this member claims it, the same execution goes
+ * on. Any other member replays the run, and this time keeps the slot during that await, which is now known to be real
+ * (`staysAwake`).
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { anyOutage } from '../../../base/temporary-errors.ts'
@@ -36,7 +40,10 @@ export class ParkedExecutions {
   readonly #onRoom: () => void
   /** Oldest first. Each value resolves when its execution is no longer watched. */
   readonly #all = new Map<ParkedExecution, Promise<unknown>>()
-  /** By the key of the run. An earlier execution is still watched, since only it may live to see the function go on. */
+  /**
+   * The latest execution of each run, by key. Earlier ones stay in `#all`, since one of them may be the only one that
+   * lasts long enough to see the function continue.
+   */
   readonly #latest = new Map<string, ParkedExecution>()
 
   constructor(context: RunContext, onRoom: () => void) {
@@ -92,7 +99,10 @@ export class ParkedExecutions {
     }
   }
 
-  /** After a lost thread or a failed middleware, the run stays awake, so that a further failure is counted. */
+  /**
+   * A parked execution has ended. After a lost thread or a failed middleware, the run is not parked again
+   * (`staysAwake`), so that a further failure happens under an owner and is counted.
+   */
   #onEnd(parked: ParkedExecution, end: ExecutionEnd): Promise<void> {
     if (end.kind === 'suspended' && end.wakeAtMs !== 0) return this.#onAsleep(parked, end)
     return this.#wake(parked, end.kind !== 'suspended')
@@ -103,7 +113,7 @@ export class ParkedExecutions {
     return this.#update(parked, () => ({ state, ...(staysAwake && { staysAwake }) }))
   }
 
-  /** The function has not gone on, so the run needs to wake only for its steps. */
+  /** The function has been suspended without continuing, so the run needs to wake only for what its steps await. */
   #onAsleep(parked: ParkedExecution, end: Suspension): Promise<void> {
     if (end.isWarm === true) this.#context.memory.onWarm(parked.key, parked.row, parked.code, parked.executionId)
     const state = waitingState('delay', end)

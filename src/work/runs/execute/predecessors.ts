@@ -1,8 +1,10 @@
 /**
- * Keeps the runs of one debounce or throttle key apart: a run that is claimed while an earlier one goes on waits again.
+ * Prevents the runs of one `debounce` or `throttle` key from overlapping (`../start/triggers.ts`). A worker calls this
+ * after it has claimed such a run, and before it calls the function. If an earlier run of the key has not finished, the
+ * new run goes back to waiting.
  *
- * It has not begun, so later starts still give it their arguments. The member that has put it back wakes it when the
- * earlier run finishes. If that member ends first, the run wakes by its own timer.
+ * The waiting run has not begun, so later starts can still replace its arguments. The worker that has put it back wakes
+ * it when the earlier run finishes. In case that worker ends first, the run also wakes by its own timer.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { linkedSignal } from '../../../base/signal.ts'
@@ -16,13 +18,13 @@ import type { RunContext, RunRecord } from './run-record.ts'
 
 const lookAgainMs = 20_000
 
-/** Gives the run up, or notes that it may begin. */
+/** Puts the run back to wait if one of the runs with these keys is unfinished. Otherwise notes that it may begin. */
 export async function awaitPredecessors(record: RunRecord, keys: readonly string[]): Promise<void> {
   const { context, key } = record
   const earlier = await context.retry(() => readableRunsAt(context.engine, keys))
   const last = earlier.findLast(({ row }) => mayGoOn(row))
   if (last === undefined) return await record.update({ follows: undefined })
-  // The claim may have recorded a version, with which the run would count as begun.
+  // Clear `versions`. The claim may have recorded one, and the run would then count as begun.
   const fields = { state: delayedState(record.row, record.nowMs + lookAgainMs), versions: [], losses: 0 }
   if (await record.write([], fields))
     void wakeAfter(context, last, key, record.row).catch(reportAs(context.member, 'wake a debounced run', anyOutage))

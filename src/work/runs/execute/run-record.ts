@@ -1,8 +1,14 @@
 /**
- * The rows of one run, as its owner reads and writes them. The owner makes one call at a time.
+ * Reads and writes the stored state of one run for its *owner*, the worker that has claimed it. That state is the run's
+ * row, its journal of step results, and its inbox. Every step result, and the run's final outcome, becomes durable
+ * here. `owned-run.ts` and `execution-relay.ts` decide what to write, and make one call at a time.
  *
- * Every write is fenced, and fails with `lease-lost` if the run or the membership is no longer this member's. A write
- * waits while the engine is away or a disk is full, so a finished step is not lost as long as its member lives.
+ * Every write is *fenced*: it commits only if the row still has the version that this owner knows, and the member is
+ * still registered as a worker. So a worker that was presumed dead cannot overwrite the work of the next owner. Its
+ * write fails with `lease-lost`.
+ *
+ * A write waits while the engine is unreachable or a disk is full, so a finished step is not lost as long as its member
+ * lives. To *release* the run, or to give it up, is to write a state other than running, which ends the ownership.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
@@ -106,9 +112,9 @@ import type { WarmPosition, WorkerMemory } from './worker-memory.ts'
 
 const cancellationsAtOnce = 64
 const deletionsAtOnce = 100
-/** With more entries, a transaction may have no room for both a child and a release. */
+/** With more entries than this, the start of a child and the release of the run may not fit into one transaction. */
 const entriesWithChildMax = 32
-/** However short a run's retention, a message that is sent again within this time counts once. */
+/** A repeated message is recognised as a duplicate for at least this long, however short the run's retention is. */
 const receiptsKeptMsMin = 3_600_000
 const withoutBell: RunWrite['ifParts'] = [{ name: bellPart, version: 0 }]
 
@@ -142,13 +148,16 @@ export class RunRecord {
   isInboxStale = false
   /** Undefined while the run has no output. */
   output: OutputRecord | undefined
-  /** The code whose entries are appended. */
+  /** The code that is executing the run. Its version is recorded with the entries that it adds. */
   code: Code | undefined
   /** Ends the owner's wait for something to do. */
   readonly wakeup = new Wakeup()
   /** An undo has failed, so what the run owes may have changed. */
   hasFailedUndo = false
-  /** The input with the outputs that this execution has computed. It waits for a write that the run needs anyway. */
+  /**
+   * The arguments after their schemas have transformed them. They are stored with the next write that the run needs
+   * anyway.
+   */
   acceptedInput: Uint8Array | undefined
   /** When this owner last stored some progress, by the member's own clock. */
   progressedAtMs: number | undefined
@@ -156,9 +165,12 @@ export class RunRecord {
   #isWithdrawn = false
   #deadlineAboveMs: number | undefined
   #row: RunRow
-  /** The fence. */
+  /** The version of the row that this owner last wrote or claimed. Every write requires it, which is the fence. */
   #version: number
-  /** The version of a claim that has stored `hasSteps`. The next put replaces that with what this owner knows. */
+  /**
+   * The row's version if the claim has stored `hasSteps` in advance. The next write of the row replaces that field with
+   * what this owner knows.
+   */
   readonly #markedVersion: number | undefined
   /** The parts that came with the claim, until the journal is read. */
   #knownParts: readonly RunPart[] | undefined
@@ -209,7 +221,10 @@ export class RunRecord {
     return { systemId, startedAtMs, startId, fence: this.#version, tags, isEncrypted: encryption !== undefined }
   }
 
-  /** The run's input, if that is all of its history and needs no read. It takes the place of `history`. */
+  /**
+   * A shortcut for `history`. Returns the run's input if the run has no journal and no output, and the input is in its
+   * row.
+   */
   takeBareInput(): Uint8Array | undefined {
     const { pages, tail, continuation } = this.#row
     const { input } = continuation ?? this.#row
@@ -219,7 +234,9 @@ export class RunRecord {
   }
 
   /**
-   * @param after - the position that a warm thread has reached. The input and the entries up to it are left out.
+   * Reads what a replay needs: the run's input and its journal.
+   * @param after - the position that a thread has reached which still has the function in memory. The input and the
+   * entries up to that position are left out.
    * @throws CardumenError `content-missing`, `state-damaged`, `state-newer`.
    */
   history(after?: WarmPosition): Promise<Pick<RunHistory, 'input' | 'journal'>> {
@@ -249,7 +266,10 @@ export class RunRecord {
     else await this.update({ hasOutput: true }, this.#changeOfParts(parts))
   }
 
-  /** Whether the job's queue lets it begin. A job that was withdrawn counts as cancelled from then on. */
+  /**
+   * Whether the job may begin: its queue is not paused, and it was not withdrawn (`../state/withdrawals.ts`). A
+   * withdrawn job counts as cancelled from then on.
+   */
   async mayLeaveQueue(): Promise<boolean> {
     const { engine, retry } = this.context
     const id = this.#row.job?.queue
@@ -268,7 +288,10 @@ export class RunRecord {
     return this.#deadlineAboveMs !== undefined && this.#deadlineAboveMs <= this.nowMs && !this.isCancelAsked
   }
 
-  /** Refresh the inbox afterwards, where a cancellation may have arrived. */
+  /**
+   * Cancels this run if a run that awaits it has missed its deadline. Refresh the inbox afterwards, where the
+   * cancellation arrives.
+   */
   async enforceDeadlinesAbove(): Promise<void> {
     const { engine, contents, member, retry } = this.context
     const commit = async (change: RunChange): Promise<boolean> => (await engine.transact(change)).succeeded
@@ -310,8 +333,9 @@ export class RunRecord {
   }
 
   /**
-   * Read the inbox afterwards. `hasBegun` voids a withdrawal, which is only meant for a job that has not begun. With
-   * `unlessCancelled`, a request to cancel keeps the notification, and this resolves to false.
+   * Deletes the notification that the inbox has changed. Read the inbox afterwards. With `hasBegun`, it also deletes a
+   * withdrawal, which applies only to a job that has not begun. With `unlessCancelled`, it deletes nothing and resolves
+   * to false if the run has a request to cancel.
    */
   async deleteNotification({ hasBegun = false, unlessCancelled = false } = {}): Promise<boolean> {
     const parts =
@@ -345,7 +369,7 @@ export class RunRecord {
     return former instanceof Uint8Array ? { input } : { input, formerInputs: [...formerInputs, former] }
   }
 
-  /** Notes that an execution has ended without a report. The next write stores it. */
+  /** Notes that an execution was interrupted before it could report how it ended. The next write stores that. */
   onCutOff(): void {
     this.#row = asCutOff(this.#row)
   }
@@ -368,8 +392,8 @@ export class RunRecord {
     for (const part of parts) await this.#writePart(part)
     if (release === undefined || (await this.#writePart(last, release))) return true
     if (last.length > 0) await this.#writePart(last)
-    // The first try may have failed because the child exists. An ended child causes a notification, which must not be
-    // written by the transaction that checks for notifications, so the release is tried separately.
+    // The first try may have failed because the child exists. If that child has ended, its outcome notifies this run.
+    // The release requires that there is no notification, so it needs a transaction of its own.
     return isOneCall && (await this.#writePart([], release))
   }
 
@@ -390,7 +414,10 @@ export class RunRecord {
     return this.#writeFailure(end, fields, isWithoutCode)
   }
 
-  /** The fields of a run that waits before it is tried again. Under a limit of 1, a job keeps its place meanwhile. */
+  /**
+   * The fields of a run that waits for its next attempt. If its queue or group runs one job at a time, the job keeps
+   * its position meanwhile, so that no later job overtakes it.
+   */
   async asBackoff(fields: ReleaseFields): Promise<ReleaseFields> {
     const { job, keepsSlot } = this.#row
     if (job === undefined || keepsSlot === true) return fields
@@ -398,10 +425,14 @@ export class RunRecord {
     return (await retry(() => isOneAtATime(engine, job))) ? { ...fields, keepsPlace: true } : fields
   }
 
-  /** A child may succeed with open undos until this commit, so the run ends only with its whole inbox read. */
+  /**
+   * Stores a failure or a cancellation. Until this commit, a child may still succeed with steps that would have to be
+   * undone. So the run ends only once its whole inbox has been read.
+   */
   async #writeFailure(end: Outcome, fields: ReleaseFields, isWithoutCode: boolean): Promise<true> {
     let { entries } = end
-    // A function that is gone, or no longer fits its journal, has not cancelled its children.
+    // The function normally cancels its children. If it is missing, or no longer fits its journal, the owner must do
+    // so.
     const isAborted = end.kind === 'cancelled' || this.cancelReason !== undefined
     if (isAborted && !entries.some(({ kind }) => kind === 'cancelled'))
       await this.context.retry(() => this.#cancelAwaited())
@@ -448,7 +479,10 @@ export class RunRecord {
     if (await this.#commit(change)) this.#row = row
   }
 
-  /** Replaces the run's call with another and empties its journal. Rows that a crash leaves behind are harmless. */
+  /**
+   * Implements `step.continueAs`: replaces the run's call with another, and empties its journal. The old parts are
+   * deleted afterwards, and it is harmless if a crash leaves some behind.
+   */
   async continueAs(
     { entries, functionName, value, unfinished }: Extract<ReplayEnd, { kind: 'continued' }>,
     code: Code,
@@ -548,7 +582,10 @@ export class RunRecord {
     return grown
   }
 
-  /** A run that has only repeated undos has not failed again. */
+  /**
+   * The name of the function's `onFailure` handler. Undefined if an ended run has only repeated its undos, since that
+   * is not a new failure.
+   */
   #failureHandler(): string | undefined {
     const { functionName, endedAs } = this.#row
     return endedAs === undefined ? this.#work?.defaultsOf(functionName)?.onFailure : undefined
@@ -619,7 +656,9 @@ export class RunRecord {
     return { ...entry, children: [] }
   }
 
-  /** Lets a corrected message with the key of a refused one count. */
+  /**
+   * The run's schema has refused a message. This frees its deduplication key, so that a corrected message can use it.
+   */
   async #releaseKeyOf(id: string): Promise<void> {
     const { engine, member, retry } = this.context
     const refused = this.inbox.get(id)
@@ -647,7 +686,10 @@ export class RunRecord {
     while (!(await this.context.retry(attempt))) continue
   }
 
-  /** @param claim - set for the first attempt, which also expects the children to be new. */
+  /**
+   * Adds the writes to other runs: new children, the outcome for the parent, and the start of a failure handler.
+   * @param claim - set for the first attempt, which also expects the children to be new.
+   */
   async #withFamily(
     own: RunChange,
     entries: readonly Entry[],
@@ -657,7 +699,7 @@ export class RunRecord {
   ): Promise<RunChange> {
     const run = { key: this.key, row, version: this.#version }
     const children = entries.filter(isChild)
-    // Children that start together are left for all workers to claim.
+    // This member may claim a single child in the same commit. Children that start together are left for all workers.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
     const seal =
       children.length > 0
@@ -682,8 +724,8 @@ export class RunRecord {
   }
 
   /**
-   * Commits under the fence. An attempt whose answer was lost is recognised by the details that it has put. A change
-   * that does not put the run must be safe to repeat.
+   * Commits under the fence. If the answer to an attempt is lost, the row is read back, and the attempt has succeeded
+   * if the row has the bytes that it wrote. A change that does not write the row must be safe to repeat.
    */
   async #transact(change: RunChange): Promise<Settled> {
     const { member, workerKey, closed } = this.context
@@ -701,7 +743,7 @@ export class RunRecord {
     return result
   }
 
-  /** Finds out whether it was the fence that has failed. */
+  /** After a failed commit, finds out whether this member has lost the run, and throws `lease-lost` if so. */
   async #onRefused(result: Settled, put: RunPut | undefined): Promise<Settled> {
     const { member, workerKey, engine, retry } = this.context
     const [[entry], worker] = await retry(() => Promise.all([engine.runs.read([this.key]), engine.get(workerKey)]))
@@ -718,7 +760,8 @@ export class RunRecord {
     }
     const error = this.#lost(result.wasInDoubt ? 'unknown' : 'no')
     this.owned.forget(error)
-    // Only damage changes a run and leaves it to its owner. It must not keep its slot.
+    // The row has changed, but still names this member as the owner. Only damage does that. The run is marked as
+    // stopped, so that it does not keep its slot.
     if (worker !== undefined && entry?.facts.owner === member.address && entry.claim === undefined)
       await retry(() => engine.transact(settingAsideOf(entry)))
     throw error
@@ -755,7 +798,8 @@ export async function isOneAtATime(engine: Engine, { queue, group }: JobPlacemen
 /** Whether the row may be written only if the owner has read the whole inbox. */
 function needsFreshInbox({ state, startId, hasCalls }: RunRow): boolean {
   if (state.kind === 'failed' || state.kind === 'cancelled') return hasCalls === true
-  // Only a run whose key was chosen can get the message of a start.
+  // A successful run may have to begin again for a message that came with a start. Only a run whose key was chosen can
+  // get one.
   const mayBeginAgain = state.kind === 'done' && startId !== undefined
   return state.kind === 'waiting' || state.kind === 'stopped' || mayBeginAgain
 }

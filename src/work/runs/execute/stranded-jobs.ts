@@ -1,6 +1,10 @@
 /**
- * A job that is pinned to a version which no worker has is claimed only to be set aside, and a rate counts that claim.
- * So the worker that gets one sets aside all other ready jobs of that queue and version, without claiming them.
+ * Keeps jobs that cannot run from using up the rate limit of their queue.
+ *
+ * A job may be *pinned* to one version of the code. If no worker has that version, a worker claims the job only to set
+ * it aside, which means that it waits until the version is back (`obstacles.ts`). A rate limit counts that claim as a
+ * start. So the worker that gets one such job also sets aside all other ready jobs of that queue and version, without
+ * claiming them.
  */
 import { noticeOfIncompatible } from '../code/incompatible-runs.ts'
 import { pinProblemOf } from '../code/pins.ts'

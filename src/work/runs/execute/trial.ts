@@ -1,18 +1,29 @@
 /**
- * Finds the run that keeps crashing its members, for example in native code.
+ * Finds the run that keeps crashing the processes that execute it, for example in native code, so that this run can be
+ * stopped and the others spared.
  *
- * A crash does not show which of a member's runs caused it. So the closer a suspect is to being stopped, the fewer
- * other suspects run beside it, and on its last chance none does. A crash counts against a suspect only while its row
- * marks it as on trial (`../decide/owner-decisions.ts`). A run that survives its trial continues beside the next suspects.
+ * A worker executes many runs at once, so a crash does not show which one caused it. A run becomes a *suspect* when it
+ * has been through a crash and has few left before it is stopped (`../state/crash-counts.ts`). A worker executes a
+ * suspect *on trial*: the closer it is to being stopped, the fewer other suspects run beside it, and on its last chance
+ * none does.
+ *
+ * A crash counts against a suspect only while its row marks it as on trial (`../decide/owner-decisions.ts`). A run that
+ * survives its trial keeps running, and the next suspects may begin beside it.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import { crashesLeftOf, crashesOf, memberLossesOf, trialsBeforeStop } from '../state/crash-counts.ts'
 import type { RunRow } from '../state/rows.ts'
 
-/** While other suspects wait, a trial lasts this long, and twice as long after each crash that came too late to count. */
+/**
+ * While other suspects wait, a trial lasts this long. That doubles for each crash that came after a trial had ended,
+ * and so did not count.
+ */
 const trialMsMin = 3_000
-/** A longer run is more likely to meet a deployment than to cause a crash. */
+/**
+ * No trial lasts longer. A worker that ends later is more likely to have been replaced by a deployment than crashed by
+ * the run.
+ */
 const trialMsMax = 600_000
 /** Each crash divides the number of suspects that may run together by this factor. */
 const narrowing = 6
@@ -34,7 +45,7 @@ export class Trials {
     this.#clock = clock
   }
 
-  /** If the suspect must wait for other trials, this concludes those that have lasted long enough. */
+  /** Returns whether the suspect can go on trial now. If not, it ends the trials that have lasted long enough. */
   makeRoomFor(row: RunRow): boolean {
     if ([...this.#open.values()].reduce((sum, each) => sum + each.weight, weightOf(row)) <= capacity) return true
     for (const [trial, { untilMs }] of this.#open) if (untilMs <= this.#clock.now()) conclude(trial)

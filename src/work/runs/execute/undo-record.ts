@@ -1,4 +1,11 @@
-/** What an owner stores about the undos of its run. A run without undos never gets here. */
+/**
+ * The writes about undos that a worker makes while it executes a run. An *undo* is a function that takes a step back if
+ * the run fails or is cancelled, like a compensation in a saga. A run without undos never gets here.
+ *
+ * An undo is *owed* if it should have run but has not succeeded. When the worker gives the run up, these functions work
+ * out the owed undos from the journal, and list them in the run's row for an operator. They also keep a run from
+ * undoing a step on which a fork of it still relies.
+ */
 import { encode } from '../../../base/codec/codec.ts'
 import type { Arrival, Entry, Outcome } from '../../model/journal.ts'
 import type { Retry } from '../../../core/store/retry.ts'
@@ -38,7 +45,10 @@ interface UndoRecord {
   refreshInbox(): Promise<unknown>
 }
 
-/** Gives up those of these steps on which a fork or its source still relies. Resolves to whether there were any. */
+/**
+ * A fork and its source share the steps that were copied. If the other run still relies on one of these steps, this run
+ * passes its undo to that run. Resolves to whether it has passed any.
+ */
 export async function passShared(record: UndoRecord, ids: readonly string[]): Promise<boolean> {
   const { engine, retry } = record.context
   const before = record.row
@@ -50,7 +60,10 @@ export async function passShared(record: UndoRecord, ids: readonly string[]): Pr
   }
 }
 
-/** Call this before a run ends without success, since its function may not have got to the outcomes of its children. */
+/**
+ * Notes the undos of children whose outcomes are still in the inbox. Call this before a run ends without success, since
+ * its function may not have got as far as reading them.
+ */
 export async function noteUnreadChildren(record: UndoRecord, entries: readonly Entry[]): Promise<void> {
   const consumed = new Set(entries.map(arrivalOf))
   const children = unreadChildrenOf([...record.inbox.values()].filter(({ id }) => !consumed.has(id)))
@@ -80,14 +93,17 @@ export async function withOwedUndos(
   return { ...fields, owedUndos, state: enter.ended('end', end.atMs, { ...end, ...carried }) }
 }
 
-/** Gives a run that has repeated its undos its former outcome back. @param obstacle - why they could not run. */
+/**
+ * An ended run is executed again when an operator retries its undos. Afterwards, this restores its former outcome.
+ * @param obstacle - why the undos could not run.
+ */
 export async function endAsBefore(
   record: UndoRecord,
   state: EndedState,
   end: Pick<Outcome, 'entries' | 'unfinished'>,
   obstacle?: string,
 ): Promise<void> {
-  // Only a review executes an ended run that owes nothing.
+  // An ended run that owes no undos is executed only for a review (see `fieldsAfterReview`).
   const isReview = record.row.owedUndos === undefined
   await record.write(end.entries)
   const unfinished = obstacle === undefined ? end.unfinished : `The undos of the run could not be repeated. ${obstacle}`
@@ -98,13 +114,19 @@ export async function endAsBefore(
   while (!(await record.write([], release))) await record.refreshInbox()
 }
 
-/** A review (`../control/review.ts`) changes nothing but the verdict, and not even that if the code does not fit the records. */
+/**
+ * A review (`../control/review.ts`) replays an ended run with newer code, to judge whether it may be retried. It
+ * changes nothing but that verdict, and not even that if the code does not fit the records.
+ */
 function fieldsAfterReview({ endedAs }: RunRow, state: EndedState): ReleaseFields {
   const isMisfit = state.retryObstacle?.reason === 'unasked'
   return { state: isMisfit ? (endedAs ?? state) : state, endedAs: undefined }
 }
 
-/** Commits the row of the next generation. If the journal that it drops has owed undos, that becomes a run of its own. */
+/**
+ * Commits the row after `step.continueAs`, which discards the journal. If that journal has owed undos, it is kept as a
+ * separate run, so that an operator can still retry them.
+ */
 export async function continueWithUndos(record: UndoRecord, next: RunRow, also: RunChange): Promise<void> {
   const { key, row: before, context, nowMs } = record
   const journal = await journalOf(record)

@@ -1,4 +1,10 @@
-/** A worker's cache between executions. It only saves work, so losing it is harmless. */
+/**
+ * What a worker remembers about runs between their executions. It only saves work, so losing it is harmless.
+ *
+ * When a run begins to wait, its thread may keep the suspended function in memory. The run is then called *warm*. This
+ * cache notes how long the journal was at that moment. If the same worker claims the run again, it reads only the later
+ * entries, and the function continues without a replay from the top (`owned-run.ts`).
+ */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { OfferedCode } from '../code/code.ts'
 import { journalIdOf, type RunRow } from '../state/rows.ts'

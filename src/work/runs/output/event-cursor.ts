@@ -1,4 +1,12 @@
-/** One reader's position in the events of one run. It finds where the reader begins, and leaves out what was dropped. */
+/**
+ * Tracks one reader's position in the events that a run has emitted, for `run.events()`. It finds where to begin from
+ * the options `after`, `tail` and `fromStep`, and turns the stored items into events. A position is an *offset*, the
+ * number of an item in the run's stream.
+ *
+ * When a step runs again, the stream gets a *drop*, which tells readers to discard that step's earlier events. The
+ * cursor skips the events that it already knows to be dropped. It also notices when old events have been deleted to
+ * limit the stream's size, and reports them as missed or throws `compacted`.
+ */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -29,7 +37,10 @@ export class EventCursor {
   /** The steps whose events the reader has received. Undefined for a reader that resumes. */
   readonly #seen: Set<string> | undefined
 
-  /** @param mayHoldEvents - the reader begins at the start, but needs every drop. */
+  /**
+   * @param mayHoldEvents - the reader begins at the start, but may have events from an earlier read, so it needs every
+   * drop.
+   */
   constructor({ after, tail, fromStep, [tailStart]: start }: CursorOptions, mayHoldEvents = false) {
     this.#offset = offsetOf(after)
     this.#hasBegun = this.#offset > 0

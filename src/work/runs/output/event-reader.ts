@@ -1,9 +1,13 @@
 /**
- * Reads the events of a run, alone or merged with those of the runs that it calls.
+ * Implements `run.events()`, which yields the values that a run emits while it executes. With the option `children`, it
+ * merges them with the events of the runs that it calls, at any depth.
  *
- * Each run stores only its own events, so children cost their parent nothing. The reader works in rounds: it looks at the runs
- * that have changed, finds their new children, and merges their new events by time. A position in all of these streams would
- * not fit into an offset. So a reader that resumes gets the children's events again, after drops that clear what it holds.
+ * Each run stores only its own events, so children cost their parent nothing. The reader works in rounds: it reads the
+ * runs that have changed, finds their new children, and merges their new events by time.
+ *
+ * A reader resumes from a single number, the parent's offset, which cannot hold a position in every child's stream. So
+ * a reader that resumes gets the children's events again. Each step's events are then preceded by a *drop*, which tells
+ * the reader to discard those that it already has.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { checkFlag, checkOptionNames, checkWait } from '../../../base/option-checks.ts'

@@ -1,9 +1,14 @@
 /**
- * Reads the events or the log of a run, in any process. It needs only the engine, and holds one page at a time, so a
- * slow reader delays nothing but itself. Once it has caught up, it watches the head and waits for the run's end.
- * The readers of one stream share their pages. The run's row may be large, so it is read only at the start and the end.
+ * Reads the events or the log of a run, for `run.events()` and `run.logs()`. It needs only the engine, so it works in
+ * any process, during the run or after it. It holds one page at a time, so a slow reader delays nothing but itself.
  *
- * Stored offsets count from 1. Callers get them with the run's instance added, so another run's offset is out of range.
+ * Once a reader that follows the run has caught up, it waits for the run's end or for a change of the *head*, the small
+ * stored record of how far each stream goes (`../state/output-rows.ts`). The readers of one stream in this process
+ * share their reads. The run's row may be large, so it is read only at the start and the end.
+ *
+ * Items are numbered by *offsets*, which are stored counting from 1. If a key may be reused, each of its runs has a
+ * large number of its own, its *instance*. Callers get offsets with that number added, so an offset from another run
+ * with the same key is out of range.
  */
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { withColours } from '../../../base/colours.ts'
@@ -175,8 +180,10 @@ function restartWith(latest: StoredRun, known: StoredRun, offset: number): Page<
 }
 
 /**
- * The run was read before the head, so the head is final if the run has ended. A part belongs to that run, and not to
- * a later one with its key, if it is no newer than the run or than a head with the run's id. Otherwise the run is read again.
+ * Reads the items after `offset`. The run was read before the head, so the head is final if the run has ended.
+ *
+ * Another run may have taken the key meanwhile. What is read here belongs to this run if it is no newer than the run's
+ * row, or than a head with the run's id. Otherwise the run is read again to find out.
  */
 async function readPage(engine: Engine, stream: Stream, run: StoredRun, offset: number): Promise<Page<unknown>> {
   const { key, row } = run

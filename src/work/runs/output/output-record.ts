@@ -1,8 +1,10 @@
 /**
- * The output of one run, as its owner stores it. The owner makes one call at a time, except for `add`.
+ * Stores the *output* of a run while a worker executes it: the events that the function emits, its log lines, and its
+ * progress (`../state/output-rows.ts` has the format). It also deletes the oldest output when a run has too much. The
+ * worker makes one call at a time, except for `add`.
  *
- * Items wait briefly, so that many share a commit. If journal entries are written sooner, the items are stored before
- * or with them. So a step's events are durable no later than its outcome, and a short step needs no extra commit.
+ * Items wait briefly, so that many share a commit. If the worker records a step sooner, the items are stored before or
+ * with that record. So a step's events are durable no later than its outcome, and a short step needs no extra commit.
  */
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import type { Wakeup } from '../../../base/wakeup.ts'

@@ -1,4 +1,11 @@
-/** Tells the readers of a run's output when there may be more to read. They share one watch, and one wait for the run's end. */
+/**
+ * Wakes the readers that follow a run's events, log or status when there may be more to read, so that they need not
+ * poll. It watches the store for a change of the run's output, and waits for the run's end. Several readers can share
+ * one instance, and so one watch.
+ *
+ * It delivers no data, and only counts changes. A reader notes `counts` before it reads, and reads again if they differ
+ * afterwards.
+ */
 import { reportAs } from '../../../base/background-errors.ts'
 import { type Signal, signalSource, type SignalSource } from '../../../base/signal.ts'
 import { engineOutage } from '../../../base/temporary-errors.ts'

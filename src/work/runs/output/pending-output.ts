@@ -1,4 +1,11 @@
-/** The output that a run's thread has sent and that is not stored yet. It holds at most twice what the run keeps. */
+/**
+ * Buffers the events, log lines and progress that a run's function has produced, until the worker stores them
+ * (`output-record.ts`).
+ *
+ * The buffer must not grow without limit while the engine is unreachable. A run keeps only its latest output anyway, up
+ * to a fixed size. So when the buffer has twice that much, it discards the oldest items, and notes how many are missing
+ * so that readers are told.
+ */
 import { eventsBytesMax, logBytesMax, outputBytesOf, type OutputItem } from '../../../platform/run-output.ts'
 import { chunksBySize } from '../../../base/chunks.ts'
 import { weightOf } from '../../../base/counted-lines.ts'
@@ -13,7 +20,10 @@ export class PendingOutput {
   #logBytes = 0
   #eventsBytes = 0
   #dropped: { readonly count: number; readonly atMs: number } | undefined
-  /** For each source of numbered lines, a printed offset in place of those that were dropped. */
+  /**
+   * For each source that numbers its lines, an empty item with the number of the last discarded line.
+   * `../state/line-counts.ts` works out the size of the gap from that.
+   */
   #printedOffsets: Map<string, OutputItem> | undefined
 
   add(item: OutputItem): void {

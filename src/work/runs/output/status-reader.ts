@@ -1,9 +1,10 @@
 /**
- * Yields the status of a run at once, and the latest after each change. Nothing is stored for it.
+ * Implements `run.watch()`, which yields a run's status, such as its state and progress: once at the start, and again
+ * after changes. The status is computed from the stored run, and a watcher may miss states that pass quickly.
  *
- * The watchers of one run share their reads, which keep a distance. A watcher only joins a read that has not begun, so
- * it never gets a status from before its own writes. It stays with the run that it has read first, even if another takes
- * the key.
+ * The watchers of one run in this process share their reads, which are at least `readPauseMs` apart. A watcher only
+ * joins a read that has not begun, so it never gets a status from before its own writes. It stays with the run that it
+ * has read first, even if another run takes the key.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { recoverWith } from '../../../base/cardumen-error.ts'

@@ -1,9 +1,14 @@
 /**
- * Lets a call follow the starts and messages that programs have committed before it, and that are still staged.
+ * Makes a call see the starts and messages that were committed before it, even if they have not reached the engine yet.
  *
- * A start is *held up* while it cannot take effect, as when an earlier run with its key cleans up, or while it must follow
- * such a start. A cancellation first acts on all other runs, which may be what frees that key, and then waits for the held
- * starts that it means.
+ * A program can start a run inside its own database transaction. The start is then *staged*: it waits in a table until
+ * a process applies it to the engine. A later start, message or cancellation could overtake it. So those calls first
+ * apply the staged writes of their *partitions*. A partition is a set of writes that must take effect in order, such as
+ * those of one run.
+ *
+ * A staged start is *held up* (blocked) while it cannot take effect, for example because an earlier run with its key is
+ * still cleaning up. So is every write that must follow it. A cancellation of many runs first cancels those that exist,
+ * which may free the key, and then waits for the held starts that it applies to.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { sleep } from '../../../kernel/sleep.ts'
@@ -18,7 +23,7 @@ import { runPartitionOf } from '../state/rows.ts'
 
 const pollMs = 100
 
-/** What a control knows of a start that is held up. */
+/** What an operation such as `cancel` can see of a held start, to decide whether it applies to that start. */
 export interface HeldStart {
   readonly key: string
   /** Tells the starts of one key apart. */
@@ -26,14 +31,14 @@ export interface HeldStart {
   readonly functionName: string
   readonly tags: readonly string[] | undefined
   readonly queue: string | undefined
-  /** The function's defaults are not known yet. They may bring any tag or queue. */
+  /** The function's defaults are not known yet, so the run may still get any tag or queue. */
   readonly lacksDefaults: boolean
 }
 
-/** The keys of runs, or a test. */
+/** Selects the starts that an operation applies to: by the keys of their runs, or by a predicate. */
 type Meant = readonly string[] | ((start: HeldStart) => boolean)
 
-/** The first row of the system has been staged since the call began. */
+/** Thrown if the system's very first staged write has appeared since the call began. */
 class StagedMeanwhile extends Error {}
 
 export class CommittedStarts {
@@ -45,7 +50,7 @@ export class CommittedStarts {
     this.#staged = staged
   }
 
-  /** Applies the staged writes. Resolves to the starts that are meant and held up. */
+  /** Applies the staged writes that `meant` selects. Resolves to the starts among them that are still held up. */
   async apply({ signal, timeoutMs }: RequestOptions = {}, meant: Meant = () => true): Promise<readonly HeldStart[]> {
     if (this.#member.engine.staging === undefined) return []
     const asked = { subject: 'apply committed starts', signal, timeoutMs }
@@ -74,8 +79,9 @@ export class CommittedStarts {
   }
 
   /**
-   * Resolves when the run has no staged write left. A run that is missing is likely to be in a bulk, if there is one.
-   * @param guard - undefined for a read that several callers share. That waits for a held write for the default time.
+   * Resolves when the run has no staged write left. Call it after a read has missed the run. Unlike `untilClear`, it
+   * also waits for a bulk of staged writes, since the missing start is likely to be in it.
+   * @param guard - undefined for a read that several callers share. The default timeout then limits the wait.
    */
   async untilFound(key: string, guard: WriteGuard | undefined): Promise<void> {
     const partitions = [runPartitionOf(key)]
@@ -84,7 +90,10 @@ export class CommittedStarts {
     await (guard ? wait(guard) : request(this.#member, { subject: `read run ${JSON.stringify(key)}` }, wait))
   }
 
-  /** @param mayPass - asked while a write is held up. True ends the wait. */
+  /**
+   * Resolves when the partitions have no staged write left.
+   * @param mayPass - asked while a write is held up. True ends the wait.
+   */
   async untilClear(partitions: readonly string[], guard: WriteGuard, mayPass?: () => Promise<boolean>): Promise<void> {
     for (;;) {
       const [held] = await this.#catchUp({ partitions, mayPassBulk: true })
@@ -96,8 +105,8 @@ export class CommittedStarts {
   }
 
   /**
-   * Calls `write` after `catchUp`. While the system has never staged a row, it leaves that out, and lets the commits of the
-   * guard check that this is still so.
+   * Calls `catchUp` and then `write`. A system that has never staged a write has nothing to catch up on. There,
+   * `catchUp` is skipped, and each commit of `write` has the condition that nothing has been staged yet.
    */
   async follow<Answer>(guard: WriteGuard, catchUp: () => Promise<void>, write: () => Promise<Answer>): Promise<Answer> {
     const { engine } = this.#member
@@ -143,7 +152,7 @@ function concernOf(meant: Meant): Concern {
   return { matches: (facts) => facts !== undefined && meant(facts as HeldStart) }
 }
 
-/** Only starts have facts. */
+/** Leaves out the messages: only a staged start has `facts`. */
 function startsAmong(writes: readonly HeldWrite[]): HeldStart[] {
   return writes.flatMap(({ facts }) => (facts === undefined ? [] : [facts as HeldStart]))
 }

@@ -1,8 +1,10 @@
 /**
- * Starts a new run with the records that another run had before one of its steps.
+ * Implements `run.fork()`, which restarts a run from an earlier step under a new key. The new run gets a copy of the
+ * source's journal (its recorded step results) up to that step. A worker then claims it like any other run, replays the
+ * copied steps, and executes the rest again.
  *
- * Copying a long journal takes several transactions. Meanwhile the new run is marked as being removed, so no worker
- * executes a partial copy, and the sweep removes it after a crash.
+ * Copying a long journal takes several transactions. Meanwhile the new run is marked as being removed. So no worker
+ * executes a partial copy, and the periodic sweep of expired runs deletes it after a crash.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Engine } from '../../../platform/engine.ts'
@@ -60,7 +62,10 @@ export interface Fork extends Claim {
   readonly once?: ReplacedOnce | undefined
 }
 
-/** Refuses the fork if its source has not succeeded, and a fork or a retry has already taken up that work. */
+/**
+ * Asks that the work of an unsuccessful source is taken up only once. The fork is refused if another fork or a retry
+ * has already done so.
+ */
 export interface ReplacedOnce {
   /** The caller has seen the source as failed, cancelled or stopped. If it no longer is, it was retried. */
   readonly wasFailed: boolean
@@ -90,7 +95,8 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
       stillFailed = together(unchanged(source), stillUnforked)
       wasFailed = true
     } else if (wasFailed) return { reason: 'retried' }
-    // The later run does not wait for a fork, so this also holds for a source that has not ended.
+    // A debounced or throttled run may have a successor with newer arguments. That would not wait for a fork, so the
+    // fork is refused even if the source has not ended.
     if (!fork.isForced && (await hasLaterRun(engine, source))) throw supersededSource(source)
     const journal = fork.input === undefined ? await readJournal(engine, source.key, source.row) : []
     // The source may have called `continueAs` during the read, and overwritten its pages.
@@ -119,7 +125,10 @@ function supersededSource({ key }: StoredRun): CardumenError {
   return new CardumenError('option-invalid', message, { hint: 'Fork the latest run of that key, or fork with force.' })
 }
 
-/** The fork has dealt with the failure of its source, which may now expire. If this is not reached, the source only stays, and is reported. */
+/**
+ * Notes that the fork has dealt with its source's failure, so that the source may expire. If a crash prevents this
+ * write, the only harm is that the source stays stored and is still reported as failed.
+ */
 async function markReplaced(engine: Engine, source: StoredRun, replacedBy: string, guard: WriteGuard): Promise<void> {
   if (source.row.state.kind !== 'failed') return
   for (;;) {
@@ -169,12 +178,14 @@ function entriesOf(
   const ended = new Set(kept.map(({ id }) => id))
   const records: StoredEntry[] = kept.map(({ entry }) => entry)
   const entries = [...withReadingsOfFork(records, journal), ...notes.map(({ readings: _, ...note }) => note)]
-  // The code need not ask for some records, such as those of the cleanup after a failure that was retried.
+  // The fork's replay need not ask for some of these records, such as those of the cleanup after a failure that was
+  // retried. An entry `retried` tells it so.
   if (kept.some(({ isOptional }) => isOptional)) {
     const cleanup = kept.some(({ isCleanup }) => isCleanup) && ({ hasCleanup: true } as const)
     entries.push({ kind: 'retried', atMs: nowMs, skipsUnasked: true, ...cleanup })
   }
-  // An answer of `step.patched` is stored with a later entry, which may not be among those that are kept.
+  // The answers of `step.patched` are stored inside later entries, which may not be among the copied ones. So they get
+  // an entry of their own.
   const patches = journal
     .flatMap((entry) => entry.patches ?? [])
     .filter(({ after }) => after === '' || ended.has(after))
@@ -242,7 +253,7 @@ async function copy(
     tail: grown.row.tail,
     hasUndos: grown.row.hasUndos,
     versions: entries.length > 0 ? versions : [],
-    // The records may be those of plain cleanups.
+    // The copied records may come from an older run, in which ordinary steps could clean up after a cancellation.
     skipsPlainSteps: entries.length > 0 ? source.skipsPlainSteps : first.skipsPlainSteps,
   }
   const note = noteOfFork(from.key, startId, { fork: key, sourceId: runIdOf(source) })

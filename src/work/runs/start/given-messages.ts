@@ -1,7 +1,9 @@
 /**
- * Checks and encodes the messages that callers give.
+ * Checks and encodes a message for a run before it is stored in the run's inbox. The message comes from `run.send()`,
+ * or from the option `message` of a start.
  *
- * A sender's schema only refuses. The value is stored as it was given, since the run's own schema makes the output, once.
+ * If the sender has the message's schema, it uses that only to reject a bad value early. The value is stored as it was
+ * given, because the receiving run applies the schema itself, and a schema's transformations must be applied only once.
  */
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { decodeCopy } from '../../../base/codec/codec.ts'

@@ -1,4 +1,12 @@
-/** What a fork does about the undos of the steps that it keeps. */
+/**
+ * Decides which run is responsible for the undos after a fork (`fork.ts`). An *undo* is a function that takes a step
+ * back, such as a refund for a payment. A fork copies the results of some steps from its source, so both runs rely on
+ * the same effects, and each could undo them.
+ *
+ * - If a copied step may have been undone already, the fork is refused unless it is forced.
+ * - If the source has failed or was cancelled, its open undos of those steps pass to the fork.
+ * - Otherwise both runs record that they share the steps (`../undos/shared-steps.ts`).
+ */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { idOf, isNote } from '../../journal/entries.ts'
@@ -12,11 +20,14 @@ import { notesOf, openUndosOf } from '../undos/owed-undos.ts'
 import { changeWithNotes } from '../control/retry-and-waive.ts'
 import { sharingOf } from '../undos/shared-steps.ts'
 
-/** Other code may give a step an undo, and older records name none. So this many further steps are shared. */
+/**
+ * How many steps without a recorded undo are shared too. Other code may give such a step an undo, and older records do
+ * not say whether it has one.
+ */
 const unmarkedStepsMax = 256
 
 export interface KeptUndos {
-  /** These follow the kept records in the fork's journal. */
+  /** Journal entries that say which undos the fork has, and which it must not run. They follow the copied records. */
   readonly notes: readonly StoredEntry[]
   /** The change to commit with the start of the fork. */
   changeFor(engine: Engine, fork: Pick<StoredRun, 'key' | 'row'>): Promise<RunChange>
@@ -35,11 +46,12 @@ export function undosKeptByFork(
   if (objection !== undefined && !isForced && rulingOn('fork', objection) === 'refuse') throw refusalOf(objection)
   const successes = kept.filter(({ entry }) => entry.kind === 'done' && entry.undoes === undefined)
   const usable = new Set(successes.flatMap(({ id }) => (lost.has(id) ? [] : id)))
-  // A run that is repeating its undos has an owner, and keeps all that it owes.
+  // A source that is repeating its undos is being executed by a worker, and keeps all of them.
   const open = source.row.endedAs === undefined ? view.ledger.open : []
   const ids = open.flatMap(({ id, reason, isDue }) => (usable.has(id) && reason !== 'failed' && !isDue ? id : []))
   const marked = new Set(openUndosOf(kept.map(({ entry }) => entry)).map(({ id }) => id))
-  // A fork copies no notes, and for some steps only a note says that they have an undo.
+  // A fork does not copy the journal's notes about undos. For some steps, only such a note says that they have an undo,
+  // so the fork needs a new one.
   const noted = ids.filter((id) => !marked.has(id))
   const dropped = new Set([...lost, ...marked])
   for (const entry of journal) if (isNote(entry, 'dropped') && usable.has(idOf(entry))) dropped.add(idOf(entry))

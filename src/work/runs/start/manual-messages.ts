@@ -1,8 +1,10 @@
 /**
- * Sends a message that a person has typed into a tool, and finds out what has become of it.
+ * Sends a message that a person has typed into a tool, such as the command line, and reports whether the run refused
+ * it.
  *
- * A tool lacks the run's schema. So it sends the value, which the run drops if it does not match, and waits a moment for
- * that verdict. The row counts refusals without naming the message, so a verdict counts only if no other was sent meanwhile.
+ * Only the run has the message's schema, so the tool cannot check the value. It sends the value anyway, and waits a
+ * moment to see whether the run drops it as invalid. The run's row counts refusals without saying which message was
+ * refused. So a refusal is reported only if no other message was sent meanwhile.
  */
 import { recoverWith } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
@@ -26,7 +28,9 @@ export interface ManualMessage {
   readonly name: string
   readonly value: unknown
   readonly key?: string | undefined
-  /** Waits for the run's schema, if the run awaits this message and a worker can continue it. */
+  /**
+   * Whether to wait for the run to check the value. Applies only if the run awaits this message and has a live worker.
+   */
   readonly awaitsVerdict: boolean
 }
 
@@ -43,7 +47,7 @@ interface Parts {
   readonly workers: KnownWorkers
 }
 
-/** The run, and how many messages it had been sent by then at least. */
+/** The run before the message is sent, and a lower bound on the number of messages that it had been sent by then. */
 interface Before {
   readonly run: StoredRun
   readonly sentCount: number

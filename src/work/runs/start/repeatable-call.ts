@@ -1,11 +1,17 @@
-/** Describes a start or a message that TypeScript has staged, in the terms in which a program would repeat it. */
+/**
+ * Turns a staged start or message back into the call that made it: the work, function and options as a program would
+ * write them. If the write was refused, a person can then see what it was, and repeat it.
+ *
+ * A *staged* write is one that a program has added inside its own database transaction (`staged-runs.ts`). It is stored
+ * in an internal form, with the id of a queue in place of its path, for example.
+ */
 import { decode } from '../../../base/codec/codec.ts'
 import { priorityOf, backoffOf } from '../../model/job-options.ts'
 import { workNameOf } from '../../../platform/work-modules.ts'
 import type { Message } from '../wait/spare-messages.ts'
 import type { StagedMessage, StagedStart } from './staged-runs.ts'
 
-/** All but the arguments or the value, which are the write's `bytes`. */
+/** Returns everything about the call except its arguments or the message's value, which are in the write's `bytes`. */
 export async function callOf(
   write: StagedStart | StagedMessage,
   pathOfQueue: (id: string) => Promise<string | undefined>,
@@ -14,7 +20,7 @@ export async function callOf(
   const { claim, template, message } = write
   const { module, job, place = job, retries, given, carried, runAtMs } = template
   const work = workNameOf(module)
-  // A caller that only names the work leaves the other options to the declaration.
+  // List only the options that the caller has set itself (`given`). The others come from the work's defaults.
   const declarable = Object.entries({
     priority: place && priorityOf(place.priority),
     attempts: retries?.attempts,

@@ -1,12 +1,16 @@
 /**
- * Keeps the starts of a work in order while its declaration changes. Those that are on their way under the old one are
- * refused and sent again, and no later start may overtake them.
+ * Keeps starts in order when some of them have to be sent again. `starter.ts` uses it.
+ *
+ * A start may take its defaults, such as its queue, from the stored declaration of its work. Its commit then has the
+ * condition that this declaration is still current. When a deployment changes the declaration, the starts in flight
+ * fail that condition and are sent again. A later start already knows the new declaration, and would overtake them. So
+ * each start waits until the one before it has been sent under the same declaration, or has finished.
  */
 
-/** A start that has not been answered for good. */
+/** A start that has not finished, as a node in the linked list of its module's starts. */
 export interface Turn {
   readonly module: string
-  /** The key of the condition under which it was last sent. */
+  /** Identifies the declaration under which the start was last sent, by the key that its condition requires. */
   sentUnder: string | undefined
   previous: Turn | undefined
   next: Turn | undefined
@@ -25,7 +29,9 @@ export class ResendOrder {
     return turn
   }
 
-  /** Resolves when the previous start was sent under the same declaration, or is over. Send at once afterwards. */
+  /**
+   * Resolves when the previous start has been sent under this declaration, or has finished. Send at once afterwards.
+   */
   async untilDue(turn: Turn, declaration: string | undefined): Promise<void> {
     while (turn.previous !== undefined && turn.previous.sentUnder !== declaration)
       await new Promise<void>((resolve) => (turn.wake = resolve))

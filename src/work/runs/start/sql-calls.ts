@@ -1,7 +1,11 @@
 /**
- * Turns the calls of `cardumen.start` and `cardumen.send` in SQL into the staged writes of a program that only names the
- * work (`staged-runs.ts`). The functions in `src/engines/postgres/staging/starts-sql.ts` have checked the form of each call, and
- * that parsing its JSON changes no number.
+ * Lets SQL code, such as a trigger, start runs and send them messages. The SQL functions `cardumen.start` and
+ * `cardumen.send` only store their call as JSON, in the caller's transaction. After the commit, this file translates
+ * the JSON into the same staged write that a TypeScript caller would have made (`staged-runs.ts`), which is then
+ * applied to the engine.
+ *
+ * The SQL functions (`src/engines/postgres/staging/starts-sql.ts`) have already checked the form of each call, and that
+ * parsing its JSON changes no number.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { fromUtf8Lenient } from '../../../base/text.ts'
@@ -52,7 +56,8 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
   const { member, starts, queueIdOf } = parts
   const waits = new Map<string, Promise<void>>()
   let marking: Promise<unknown> | undefined
-  // A thin client assumes that the mark exists, and leaves it to the members.
+  // Once the feature is marked as in use, there is nothing to write. A thin client always assumes so, and leaves the
+  // mark to the members.
   member.onceInUse(sqlCallsFeature, () => {
     marking ??= Promise.resolve()
   })
@@ -72,7 +77,7 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
       const module = workModuleOf(call.work)
       const planned = starts.planner.planOf({ url: module, functionName: call.function, options }, call.arguments)
       const drawn = keyOfRow(id)
-      // The active span belongs to whatever this process was doing.
+      // Drop the active trace span, which belongs to whatever else this process was doing.
       const plan = {
         ...planned,
         ...(planned.isKeyDrawn ? { key: drawn } : { startId: drawn }),
@@ -107,8 +112,9 @@ export function sqlTranslators(parts: Parts): Readonly<Record<'start-json' | 'se
 }
 
 /**
- * Whether the options fit the declaration, but the arguments lack a value for `fromArguments`. Such a start becomes a run that
- * fails at its first claim, so that its failure handler learns of it as of any other bad input.
+ * Whether the options fit the work's declaration, but the arguments lack a value that its `fromArguments` needs. Such a
+ * start is not refused. It becomes a run that fails when a worker first claims it, so that its failure handler learns
+ * of it, as of any other bad input.
  */
 async function hasBadArguments(starts: Starts, template: RunTemplate, takesKey: boolean): Promise<boolean> {
   const defaults = (await starts.declarations.of(template.module)).functions.get(template.functionName)
@@ -123,7 +129,9 @@ async function hasBadArguments(starts: Starts, template: RunTemplate, takesKey: 
   )
 }
 
-/** Stands in for a generated key, and has the same form (`isDrawnKey`). */
+/**
+ * Derives a key from the staged row's id, for a call without one. It has the form of a generated key (`isDrawnKey`).
+ */
 function keyOfRow(id: string): string {
   const digits = id.replace('-', '')
   return `${digits.slice(0, 13)}-${digits.slice(-14)}`
@@ -134,8 +142,9 @@ function callIn({ bytes }: StagedWrite): unknown {
 }
 
 /**
- * A new release is live a moment before it has stored its declaration. A start in between would get its declared key
- * only at its first claim, so a message that follows it would miss the run.
+ * Waits briefly until the work's declaration is stored. A new release is live a moment before that. If it takes a run's
+ * key from the arguments, a start in between would get that key only when a worker first claims it. A message sent to
+ * the key right after the start would then miss the run.
  */
 async function untilDeclared({ member: { clock }, starts: { declarations } }: Parts, module: string): Promise<void> {
   const untilMs = clock.now() + declarationWaitMsMax

@@ -1,5 +1,10 @@
 /**
- * Starts and messages that wait for a transaction of the program (`src/core/store/staged-writes.ts`).
+ * Implements the option `transaction` of a start or a message, so that it takes effect only if the program's own
+ * database transaction commits. This is the transactional outbox pattern (`src/core/store/staged-writes.ts`).
+ *
+ * It has two halves. `stageStart` and `stageMessage` add a row to a table inside the program's transaction, which is
+ * called *staging* the write. After the commit, some process passes that row to `runAppliers`, which creates the run or
+ * delivers the message.
  *
  * A write that is bound to fail is refused before it is staged, so that the program can still roll back. A large value
  * stays in the staged row until the write is applied, so a rollback leaves nothing behind.
@@ -29,8 +34,9 @@ import type { RunTemplate, Starts } from '../create/run-creation.ts'
 type Parts = MessageParts & { readonly starts: Starts }
 
 /**
- * The staged jobs of one millisecond are ordered by their rows, whichever process applies them. They follow the direct
- * starts of that millisecond, since a direct start that comes after a staged one has first had to apply it.
+ * Added to a staged job's `order`, which breaks ties between the jobs of one millisecond. Staged jobs are ordered by
+ * their rows, whichever process applies them. They sort after the direct starts of that millisecond, since a direct
+ * start that comes after a staged one has first had to apply it.
  */
 const stagedOrderMin = 2 ** 48
 
@@ -81,13 +87,14 @@ export async function stageStart(
   if (message !== undefined) checkValueSize(message.bytes)
   const row = await staged.stage(transaction, () =>
     request(member, asked, async () => {
-      // A thin client's time is current only inside a request.
+      // Read the time here, since a thin client (a process that has not joined the system) keeps its clock current only
+      // during a request.
       const startedAtMs = member.clock.wallMs()
       const whole = await starts.templateOf(plan)
       // The run gets its other defaults when the write is applied.
       keyed = await starts.withFixedKey(plan, whole)
       const partition = runPartitionOf(keyed.key)
-      // An earlier staged write may still change the run.
+      // Predict `isNew` only if no earlier staged write is pending, since that could still change the run.
       if (!keyed.isKeyDrawn && !staged.isPending(partition))
         isNew = await wouldCreate(parts, keyed, whole, message !== undefined)
       return [partition, stagedStartOf(keyed, await starts.withFixedPlace(whole), startedAtMs, message)] as const
@@ -120,12 +127,12 @@ export async function stageMessage(
   const writeTo = async (run: string): Promise<readonly [string, StagedMessage]> => {
     const partition = runPartitionOf(run)
     if (!staged.isPending(partition) && !(await isOpen(await readRun(engine, run)))) {
-      // A start that is held up will still create the run.
+      // A staged start is blocked, but will still create the run, so the message is accepted.
       if ((await staged.catchUp({ partitions: [partition] })).length > 0)
         return [partition, stagedMessageOf(run, message)]
       await checkOpen(run).catch(async (error: unknown) => {
         const isMissing = isCardumenError(error, 'run-unknown') || isCardumenError(error, 'run-ended')
-        // A trigger may have started the run in this very transaction.
+        // A database trigger may have started the run in this same transaction, which the engine cannot see yet.
         if (!isMissing || (await engine.staging?.hasSqlStartIn(transaction)) !== true) throw error
       })
     }
@@ -186,7 +193,7 @@ export function runAppliers(parts: Parts): RunAppliers {
 }
 
 function placerOf({ member, starts }: Parts): (start: StagedStart) => Promise<Placement> {
-  /** The starts of a page share their question for each queue. */
+  /** Starts that are applied together share one read of each queue's limits. */
   const asking = new Map<string, Promise<boolean>>()
   const isOrdered = async (queue: string): Promise<boolean> => {
     const [settings] = await member.engine.runs.queues([queue]).finally(() => asking.delete(queue))
@@ -217,7 +224,8 @@ async function wouldCreate(parts: Parts, claim: Claim, template: RunTemplate, ha
   const isCancelling = await isBeingCancelled(engine, run, clock.wallMs())
   if (isCancelling && isFreedByCancellation(run.row, clock.wallMs(), replace)) return true
   const { input } = run.row
-  // A repeated start need not read large arguments, which a thin client may be unable to.
+  // If the digests show a repeated start, the stored arguments need not be loaded. A thin client may be unable to load
+  // large ones.
   const isRepeat =
     !(input instanceof Uint8Array) &&
     (input.unmarkedDigest ?? input.digest) === crypto.sha256(unmarked(template.input)).toHex()

@@ -1,4 +1,11 @@
-/** Decides when a start may be sent: after the earlier starts of its line, and only while few starts are unanswered. */
+/**
+ * Orders and throttles the starts that this process sends to the engine (`starter.ts`). A program may call `start`
+ * thousands of times without awaiting it, and still expects its jobs to be queued in that order.
+ *
+ * A start therefore waits for two things. The earlier starts of its *line* must have been sent. A line is any value
+ * that the caller uses to group starts, usually their queue. And the start must be *admitted*, which happens while the
+ * number and the size of unanswered starts are below a limit.
+ */
 
 /** Starts beyond these limits wait, since the engine refuses writes when too many are unanswered. */
 const startsAtOnce = 4_096
@@ -49,7 +56,10 @@ export class StartOrder {
     else this.#latest?.delete(ticket.line)
   }
 
-  /** A start that has given up while it waited lets no later start overtake the earlier ones. */
+  /**
+   * Call this when the start has finished. If it gave up while waiting, the next start still waits for the earlier
+   * ones.
+   */
   leave(ticket: Ticket): void {
     const { admitted, earlier, sizeBytes } = ticket
     if (admitted === undefined) this.#free(sizeBytes)
@@ -58,7 +68,7 @@ export class StartOrder {
     else void earlier.then(() => this.onSent(ticket))
   }
 
-  /** No start waits while there is room. */
+  /** Whether another start can be admitted. While this is true, `#waiting` is empty. */
   get #hasRoom(): boolean {
     return this.#openCount < startsAtOnce && this.#openBytes < bytesAtOnce
   }

@@ -1,11 +1,14 @@
 /**
- * A start that brings a message: one transaction stores it for the run that has the key, or creates the run with it.
+ * Implements a start with the option `message`, which Temporal calls signal-with-start. If a run has the key, it gets
+ * the message. Otherwise one transaction creates the run with the message in its inbox.
  *
- * The function of that run may be just about to return. So its owner ends it only while it has no notification, and lets it
- * begin again if such a message is unread. `unreadStarts` in the row keeps that from repeating without end.
+ * The existing run's function may be just about to return, which would lose the message. So the worker ends a run only
+ * after reading its latest inbox, and calls the function again if such a message is unread. The row's `unreadStarts`
+ * remembers which messages those were, so that a function that never reads them does not restart endlessly.
  *
- * Without `replace`, the sender has not asked to discard anything. So an ended run whose messages may not have had their
- * effect moves aside for the rest of its retention.
+ * An ended run is replaced by the new one. Without the option `replace`, the sender has not asked to discard anything.
+ * So if the ended run's messages may not have had their effect, it is kept under another key for the rest of its
+ * retention.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
@@ -43,7 +46,7 @@ export async function startWithMessage(
   for (;;) {
     const run = await readRun(engine, key)
     if (run === undefined) {
-      // A start that brings its own time was staged, and its caller has gone.
+      // A start that already has its time was staged in a transaction, so no caller is left to receive an error.
       const declared = await starts.declared(template, startedAtMs === undefined)
       const input = await contents.store(template.input, rowNameOf(key), undefined, declared.template.tags)
       const spec = starts.specOf(declared.template, input, startedAtMs, startId, claim.order)
@@ -84,12 +87,18 @@ export async function startWithMessage(
   }
 }
 
-/** A failed run may have dealt with none of those that it has read. A cancellation gives all of them up. */
+/**
+ * Whether the ended run has messages that may not have had their effect. That is true of all messages of a failed run,
+ * and of the unread ones of a successful run. A cancellation discards them on purpose.
+ */
 async function hasOpenMessages(engine: Engine, { key, row: { state } }: StoredRun): Promise<boolean> {
   return state.kind === 'failed' || (state.kind === 'done' && (await hasUnreadMessage(engine, key)))
 }
 
-/** Identifies the messages of starts that stay unread after these entries. Undefined if there are none. */
+/**
+ * A fingerprint of the messages that came with a start, and are still unread after these journal entries. Undefined if
+ * there are none.
+ */
 export function unreadStartsOf(inbox: ReadonlyMap<string, Arrival>, entries: readonly Entry[]): string | undefined {
   if (inbox.size === 0) return undefined
   const consumed = new Set(entries.map(arrivalOf))

@@ -1,8 +1,15 @@
 /**
- * Stores the runs that a program starts, each in its own transaction. The engine may commit several together.
+ * Writes a new run to the run store, which is the first write in a job's life. `../client.ts` has already checked the
+ * call. Once the write commits, the run is durable and a worker can claim it. Each start is its own transaction, though
+ * the engine may commit several together.
  *
- * The jobs of one queue are sent in the order of their starts, even if the program does not await each start. A start
- * follows the staged writes of its key, group and ordered queue.
+ * Most of this file is about order. The jobs of one queue are sent in the order of their starts, even if the program
+ * does not await each one (`start-order.ts`, `resend-order.ts`). A start also must not overtake *staged writes* for its
+ * key, its group or its one-at-a-time queue. Those are starts and messages that a program has committed in its own
+ * database transaction, and that have yet to be applied to the engine (`committed-starts.ts`).
+ *
+ * If another run has the key, `../create/run-creation.ts` decides whether the start returns that run, replaces it or
+ * fails.
  */
 import { isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import type { TransactionResult } from '../../../platform/engine.ts'
@@ -39,20 +46,22 @@ type Parts = StartParts & { readonly starts: Starts; readonly committed: Committ
 interface Attempt {
   readonly original: PlannedStart
   readonly template: RunTemplate
-  /** These two are replaced if the declaration turns out to have changed. */
+  /** `plan` and `declared` are replaced if the work's stored defaults turn out to have changed. */
   plan: PlannedStart
   declared: Declared
   readonly startedAtMs: number
   readonly guard: WriteGuard
   readonly ticket: Ticket
   following: Following
-  /** A partition of the start in which a staged write is held up. */
+  /** Set if the start must wait for a blocked staged write: the partition (`run-partitions.ts`) of that write. */
   heldIn: string | undefined
 }
 
 /**
- * How a start keeps behind the staged writes. `needless`: it has neither a chosen key nor a queue, or the engine has no
- * staging. `by-condition`: the system has never staged a row, and the commit checks that. `caught-up`: it has applied them.
+ * How a start avoids overtaking staged writes:
+ * - `needless`: it has neither a chosen key nor a queue, or the engine has no staging.
+ * - `by-condition`: the system has never staged a write, and the commit checks that this is still so.
+ * - `caught-up`: it has applied the staged writes that come before it.
  */
 type Following = 'needless' | 'by-condition' | 'caught-up'
 
@@ -60,18 +69,21 @@ export class Starter {
   readonly #parts: Parts
   readonly #order = new StartOrder()
   readonly #resends = new ResendOrder()
-  /** The system's first staged row refuses the starts that are on their way, like a new declaration. */
+  /** The system's first staged write fails the `by-condition` starts in flight. They are sent again in order too. */
   readonly #stagingResends = new ResendOrder()
-  /** The latest start that waits: by key for the end of a cancelled run, and by partition for a staged write. */
+  /**
+   * The latest waiting start, by what it waits for: a key that a cancelled run still has, or a partition with a blocked
+   * staged write. The next such start waits behind it.
+   */
   readonly #successors = new Map<string, Promise<unknown>>()
-  /** The starts of one turn of the event loop share their check of module and queue. */
+  /** Starts that are made together share one lookup of their module and queue. */
   #shared: { readonly plan: PlannedStart; readonly destination: Promise<Destination> } | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
-  /** If the key was open, `plan.openKey.tried` has it afterwards. */
+  /** If the work's stored defaults could still give the key, `plan.openKey.tried` has the final key afterwards. */
   async start(plan: PlannedStart, asked: Request): Promise<Started> {
     const ticket = this.#order.enter(this.#lineOf(plan), plan.input.length)
     try {
@@ -83,7 +95,10 @@ export class Starter {
     }
   }
 
-  /** Starts without a queue need an order only if they have the same key. Those whose queue is not known yet keep it too. */
+  /**
+   * Starts with the same line are sent in order. The line is the queue, or the run's key if there is no queue. If the
+   * work's defaults may still give a queue or a key, it is the work's URL.
+   */
   #lineOf({ url, functionName, key, openKey, settings: { job, given } }: PlannedStart): unknown {
     if (job !== undefined || given === undefined) return job?.queue ?? key
     const known = this.#parts.starts.declarations.cached(url)
@@ -109,7 +124,7 @@ export class Starter {
         : undefined
     if (ticket.earlier !== undefined) await ticket.earlier
     if (ticket.admitted !== undefined) await ticket.admitted
-    // The wait for admission may have been long.
+    // The wait for admission may have been long, so the estimate of the database's clock may need a refresh.
     if (engine.time?.isStale === true) await engine.measureTime?.()
     const attempt: Attempt = {
       original,
@@ -122,13 +137,13 @@ export class Starter {
       following,
       heldIn,
     }
-    // A start that has waited for a staged write may not be stored yet.
+    // An earlier start of this process may have waited for a staged write and not be stored yet. Stay behind it.
     if (following === 'caught-up' && this.#successors.size > 0)
       attempt.heldIn = partitionsOf(attempt).find((partition) => this.#successors.has(partition)) ?? heldIn
     const isBehind = attempt.heldIn !== undefined || (plan.replace !== undefined && this.#successors.has(plan.key))
     const started = isBehind ? undefined : await this.#storeInTurn(attempt)
     if (started !== undefined) return started
-    // Later jobs of the queue need not wait for this cleanup.
+    // This start waits for a cancelled run to clean up. Later jobs of the queue need not wait with it.
     this.#order.onSent(ticket)
     return await this.#afterCleanup(attempt.heldIn ?? attempt.plan.key, guard, async () => {
       if (attempt.heldIn !== undefined) await this.#parts.committed.untilClear(partitionsOf(attempt), guard)
@@ -136,7 +151,7 @@ export class Starter {
     })
   }
 
-  /** Undefined if the start must wait for a cleanup. */
+  /** Resolves to undefined if the start must first wait for a cancelled run to clean up and free the key. */
   async #storeInTurn(attempt: Attempt): Promise<Started | undefined> {
     const { template, following } = attempt
     const turn = template.given === undefined ? undefined : this.#resends.enter(template.module)
@@ -152,7 +167,7 @@ export class Starter {
     }
   }
 
-  /** The starts that wait for one key keep their order. */
+  /** Repeats `store` until the run that has the key has cleaned up. Starts that wait for one key keep their order. */
   async #afterCleanup(key: string, guard: WriteGuard, store: () => Promise<Started>): Promise<Started> {
     const stored = Promise.allSettled([this.#successors.get(key)]).then(() =>
       retryWhileCancelling(this.#parts.member.clock, guard, store),
@@ -165,7 +180,9 @@ export class Starter {
     }
   }
 
-  /** The first write expects the key to be free, which saves a read. */
+  /**
+   * Commits the start, and decides again after each conflict. The first write assumes a free key, which saves a read.
+   */
   async #store(attempt: Attempt, turn?: Turn, stagingTurn?: Turn): Promise<Started> {
     const { member, contents, starts } = this.#parts
     const { original, template, startedAtMs, guard } = attempt
@@ -191,7 +208,8 @@ export class Starter {
       if (attempt.following === 'by-condition') await this.#followFirstStaged(attempt)
       existing = await readRun(member.engine, key)
       const isTaken = existing !== undefined && decision.kind === 'create'
-      // Under a key from an outdated declaration, the start would return or replace an unrelated run.
+      // The key is taken. If it was derived from the work's defaults, make sure that those are current. Otherwise the
+      // start could return or replace an unrelated run.
       if (isTaken && (declared.key === undefined || (await starts.isCurrent(declared)))) continue
       starts.declarations.distrust(declared.check.conditions)
       Object.assign(attempt, await starts.keyed(original, template))
@@ -199,7 +217,10 @@ export class Starter {
     }
   }
 
-  /** @throws CardumenError `run-cancelling` if a staged write is held up, so that the start is repeated after it. */
+  /**
+   * Call this after a failed commit, in case the cause was the system's first staged write.
+   * @throws CardumenError `run-cancelling` if a staged write is blocked, so that the start is repeated after it.
+   */
   async #followFirstStaged(attempt: Attempt): Promise<void> {
     const { member, committed } = this.#parts
     if ((await member.engine.staging?.checkUse()) !== true) return
@@ -208,7 +229,10 @@ export class Starter {
     if (attempt.heldIn !== undefined) throw cancellingRun(attempt.plan.key)
   }
 
-  /** This member may claim a ready run in the same commit. A job has to wait for its turn in its queue. */
+  /**
+   * If the run is ready and has no queue, this member may claim it in the same commit, which saves a round trip. A
+   * queued job has to wait for its turn.
+   */
   #create(attempt: Attempt, row: RunRow): Promise<TransactionResult> {
     const { member, workers } = this.#parts
     const { key } = attempt.plan
@@ -233,7 +257,10 @@ export class Starter {
     return committed
   }
 
-  /** @throws CardumenError `run-cancelling`, so that the start is repeated until that run has ended. */
+  /**
+   * Cancels the run that has the key, or enforces its deadline if it is already being cancelled.
+   * @throws CardumenError `run-cancelling`, so that the start is repeated until that run has ended.
+   */
   async #endFirst(run: StoredRun, isCancelling: boolean, guard: WriteGuard): Promise<never> {
     const { engine, clock } = this.#parts.member
     if (isCancelling) await enforceDeadline({ ...this.#parts, engine }, run, clock.wallMs())

@@ -1,10 +1,13 @@
 /**
- * Debounce and throttle: starts with one key share a run until it begins. The run gets the last start's arguments.
+ * Implements the start options `debounce` and `throttle`, which merge a burst of starts into one run. Such a start is
+ * called a *trigger*, and has a trigger key that the caller chooses. Triggers with one key share a run until that run
+ * begins, and the run gets the arguments of the last. One row in the engine points to it:
  *
  *     durable/trigger/"MODULE"/"FUNCTION"/KEY    the latest run of the key; it is removed with that run
  *
- * Each run has its own run key, so a trigger that arrives while a run is executing starts the next run. That
- * one names the runs that it `follows`, and does not begin before they have finished (`../execute/predecessors.ts`).
+ * Each run has its own generated run key, so a trigger that arrives while a run is executing starts the next run. The
+ * new run lists the earlier ones in `follows`, and does not begin before they have finished
+ * (`../execute/predecessors.ts`).
  */
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
@@ -100,7 +103,8 @@ export async function startTriggered(
     if (latest !== undefined && (await recallRuns(member, [latest], guard.signal))) continue
     const isOpen =
       latest !== undefined && isPending(latest.row) && !(await isBeingCancelled(engine, latest, clock.wallMs()))
-    // A start for another tenant must neither take the place of this run's call, nor get its result.
+    // Share the run only if the carried values (such as the tenant) match. A start for another tenant must neither
+    // replace this run's arguments, nor get its result.
     const isShared =
       isOpen &&
       (isSameCarriedValue(latest.row.carried, template.carried) || (await starts.usesExisting(template, plan)))
@@ -135,7 +139,10 @@ export async function startTriggered(
   }
 }
 
-/** The latest run may have been cancelled while it waited for earlier ones. */
+/**
+ * The unfinished runs that a new run must wait for. It includes those that the latest run was waiting for, since the
+ * latest may have been cancelled before they finished.
+ */
 async function runsToFollow(engine: Engine, latest: StoredRun): Promise<readonly string[] | undefined> {
   const { follows } = latest.row
   const earlier = follows === undefined ? [] : await readableRunsAt(engine, follows)
@@ -143,12 +150,18 @@ async function runsToFollow(engine: Engine, latest: StoredRun): Promise<readonly
   return keys.length > 0 ? keys : undefined
 }
 
-/** Whether the run may still do its work without a retry. One that has stopped for its code continues with other code. */
+/**
+ * Whether the run may still do its work without a retry. A run that stopped because no code fits it counts, since it
+ * continues by itself when other code is deployed.
+ */
 export function mayGoOn(row: RunRow): boolean {
   return row.state.kind === 'stopped' ? row.state.isMisfit === true : endOf(row) === undefined
 }
 
-/** Whether a later run of its key no longer waits for this one, which would overlap it or bring back older arguments. */
+/**
+ * Whether the run has finished and its trigger key has a later run. A retry of it could then overlap that run, or bring
+ * back older arguments.
+ */
 export async function isSuperseded(engine: Engine, run: StoredRun): Promise<boolean> {
   return !mayGoOn(run.row) && (await hasLaterRun(engine, run))
 }

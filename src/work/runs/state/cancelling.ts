@@ -1,6 +1,9 @@
 /**
- * A run that is being cancelled keeps its key, but only cleans up. A start or a message for that key therefore fails
- * with `run-cancelling`. A caller that can wait retries until the cleanup has ended.
+ * Lets a start or a message deal with a run that is in the middle of being cancelled.
+ *
+ * A cancellation does not end a run at once if it has begun: the run may first clean up, for example by undoing its
+ * steps. Meanwhile it keeps its key, but does no new work. A start or a message for that key therefore fails with
+ * `run-cancelling`. A caller that can wait tries again until the cleanup has ended.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { sleep } from '../../../kernel/sleep.ts'

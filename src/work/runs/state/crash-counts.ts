@@ -1,6 +1,13 @@
 /**
- * Counts the crashes of members against a run, and tells whether it is a suspect. An orderly close is not a crash. It has
- * a count of its own, which stops a run only if it does not fit into the calls of `workOff`.
+ * Counts how often a run has been interrupted without making progress, so that a poison job is stopped instead of being
+ * repeated endlessly. These functions read the counts in the run's row, and compare them with their limits.
+ *
+ * There are two kinds of interruption:
+ *
+ * - A *crash* is the death of the member that was executing the run. The option `crashes` limits those. A run that has
+ *   had a crash and is near its limit is a *suspect*, which workers isolate (`../execute/trial.ts`).
+ * - A *cut-off* is an orderly close of the worker in the middle of the run's work. Repeated cut-offs are reported as a
+ *   problem. They stop the run only if it never fits into a time-limited call of `system.workOff`.
  */
 import { detachedWork } from '../../../platform/processes.ts'
 import { workModuleOf } from '../../../platform/work-modules.ts'
@@ -13,7 +20,9 @@ export const trialsBeforeStop = 3
 
 /** A run has a problem once so many closes in a row have cut it off. */
 const cutOffsReported = 3
-/** A run stops once so many calls of `workOff` in a row have cut it off, unless it may survive more crashes. */
+/**
+ * A run stops once this many calls of `workOff` in a row have cut it off. A higher option `crashes` raises the limit.
+ */
 const cutOffsByCallsMax = 3
 
 /** The number of member crashes that count against the run. */
@@ -31,8 +40,9 @@ export function isSuspect(row: RunRow): boolean {
 }
 
 /**
- * Whether the run may begin without a write after a claim ahead. No one can tell afterwards whether it has begun, so a
- * crash then does not count. That is allowed once, and only for a run that could survive a counted crash.
+ * Whether a prefetched run (`claimAhead`) may begin without a write that says so. After a crash, it is then unknown
+ * whether the run had begun, so the crash does not count against it. That is allowed once, and only for a run that
+ * could survive a counted crash.
  */
 export function mayBeginUnrecorded(row: RunRow): boolean {
   return row.wasSpared !== true && row.losses === 0 && crashesLeftOf(row) > 1
@@ -42,7 +52,9 @@ export function memberLossesOf({ losses, memberLosses = 0 }: RunRow): number {
   return losses === 0 ? 0 : memberLosses
 }
 
-/** Counts a close that has cut an execution off. A detached program is meant to outlive any number of daemons. */
+/**
+ * Counts one more cut-off. The run of a detached program is exempt, since it is meant to outlive any number of daemons.
+ */
 export function afterCutOff(row: RunRow, closed: 'member' | 'work' | 'call'): Pick<RunRow, 'cutOffs'> {
   if (row.module === workModuleOf(detachedWork)) return {}
   const { count = 0, byMembers = 0, byCalls = 0 } = cutOffsOf(row) ?? {}
@@ -56,7 +68,7 @@ export function afterCutOff(row: RunRow, closed: 'member' | 'work' | 'call'): Pi
   }
 }
 
-/** The count for a row whose journal has grown without any progress. */
+/** Carries the count of cut-offs over to a row whose journal has grown only by entries that are not progress. */
 export function keptCutOffs(before: RunRow, after: RunRow): RunRow['cutOffs'] {
   const cutOffs = cutOffsOf(before)
   return cutOffs && { ...cutOffs, at: progressOf(after) }
@@ -75,7 +87,10 @@ export function unfitTextOf(row: RunRow): string {
   return `The run was cut off by ${row.cutOffs?.byCalls} calls of workOff in a row, and its ${work} did not fit even into a whole call. Split the ${work}, give workOff a longer "forMs", or start a permanent worker. Then retry the run.`
 }
 
-/** Whether its members have closed as often as they may crash. A job that resumes from its own checkpoints raises `crashes`. */
+/**
+ * Whether closing members have cut the run off as often as it may crash, and at least as often as the default. A job
+ * that resumes from its own checkpoints can raise the option `crashes`.
+ */
 export function isCutOffTooOften(row: RunRow): boolean {
   return (cutOffsOf(row)?.byMembers ?? 0) >= Math.max(crashesDefault, row.crashes ?? 0)
 }

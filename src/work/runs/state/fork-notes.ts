@@ -1,11 +1,14 @@
 /**
- * Lets a deletion and a bulk retry find the forks of a run without reading all runs.
+ * Records in a run which forks were made of it. A *fork* is a new run that begins with a copy of the run's recorded
+ * steps (`../start/fork.ts`). With these notes, a deletion or a bulk retry finds the forks without reading all runs.
+ *
+ * The notes are *parts* of the source run, which are named values that are stored and deleted with it:
  *
  *     sent/fork:START    the key of a fork, and the id of the run that was forked
  *     sent/fork:         an empty note that the start of every fork writes, so that a commit can require that none has started
  *
- * The notes are parts of the run that was forked. A note is only a
- * hint: its fork may be gone. It is written before anything is copied. The commit that starts the fork adds the id.
+ * A note is only a hint, since its fork may be gone. It is written before anything is copied. The commit that starts
+ * the fork adds the source's id, which marks the fork as started.
  */
 import { attempt } from '../../../base/thrown.ts'
 import type { Engine } from '../../../platform/engine.ts'

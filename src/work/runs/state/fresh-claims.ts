@@ -1,11 +1,15 @@
 /**
- * Lets a control wait for the runs that were claimed before it, and may not have begun. `OwnedRun` has the worker's side.
+ * Lets an operation such as `pause`, `cancel` or `empty` make sure that none of its jobs begins after it has returned.
+ * The difficulty is a job that a worker has just claimed: the store already shows it as running, but its function may
+ * not have been called yet. This file is the caller's side, and `../execute/owned-run.ts` is the worker's.
  *
- * A worker begins a run within `claimFreshMs` of sending its claim, or else checks again for a pause, a cancellation or
- * a withdrawal. So the wait can end when the worker has read a notification about the run, or after `claimFreshMs` if it is frozen.
+ * The caller stores its change, and writes a *notification* for the worker, which deletes that once it has read the
+ * change. A worker begins a run within `claimFreshMs` of sending its claim, or else checks for such changes again. So
+ * the caller waits until the notification is deleted, or for `claimFreshMs` if the worker does not answer.
  *
- * A worker that holds a run gives it back on a notification, and never begins it after that time. So the same wait
- * *recalls* held runs, for a change that must treat them like queued ones.
+ * The same wait *recalls* the runs that a worker has prefetched (`claimAhead`) and holds until it has a free slot. The
+ * worker gives such a run back when it is notified, and never begins it after `claimFreshMs`. The caller can then treat
+ * it like any queued job.
  */
 import { chunksOf } from '../../../base/chunks.ts'
 import { type Address, memberOf } from '../../../base/identifiers.ts'
@@ -61,12 +65,18 @@ export async function untilClaimsSettled(waiter: Waiter, queue: string, signal: 
   await askOwners(waiter, (await runningIn(waiter, queue)).map(claimOfEntry), signal)
 }
 
-/** Call this after storing what keeps a queue's jobs from being claimed ahead. */
+/**
+ * Makes workers give back the queue's prefetched jobs. Call this after storing what rules out prefetching, such as a
+ * limit.
+ */
 export async function recallQueue(waiter: Waiter, queue: string, signal?: Signal): Promise<void> {
   await askOwners(waiter, (await runningIn(waiter, queue)).filter(isAhead).map(claimOfEntry), signal)
 }
 
-/** Resolves to whether any of the runs that may be held has changed. If so, read them again, and repeat this. */
+/**
+ * Makes workers give back the prefetched runs among these. Resolves to whether any of them has changed. If so, read
+ * them again, and repeat this.
+ */
 export async function recallRuns(waiter: Waiter, runs: readonly StoredRun[], signal?: Signal): Promise<boolean> {
   const ahead = runs.flatMap((run) => (run.isAhead === true ? (claimOf(run) ?? []) : []))
   if (ahead.length === 0) return false

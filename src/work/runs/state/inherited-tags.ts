@@ -1,8 +1,10 @@
 /**
- * The tags that a child gets from its parent. They come first in its `tags`, so the store finds the run by them too.
+ * Passes the tags of a run on to the child runs that it starts. Tags are labels by which users list, cancel or erase
+ * runs, so a tag such as a customer's id has to reach the children too. The inherited tags come first in the child's
+ * `tags`, and `inheritedTagCount` says how many they are.
  *
- * A chain of children may be endless, and each link may add tags. So a child keeps only those of its first and its nearest
- * ancestors.
+ * A chain of children may be endless, and each run in it may add tags. So a child inherits a limited number: those of
+ * its first and of its nearest ancestors.
  */
 import type { RunRow, RunSpec } from './rows.ts'
 

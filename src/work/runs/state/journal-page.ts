@@ -1,4 +1,10 @@
-/** Encodes a page of a journal, together with the summary that the SQL views read. */
+/**
+ * Encodes one page of a run's *journal*, the log of its steps from which the run is replayed. A worker writes one or
+ * more pages whenever it commits steps.
+ *
+ * SQL cannot decode the entries. So each page also has a short summary of its steps, with their names, states and
+ * times, which the SQL views read.
+ */
 import { type StepSummary, summaryFieldOf } from '../../../platform/step-summaries.ts'
 import { encodeFields } from '../../../core/store/row-formats.ts'
 import { failureTextOf } from './run-failure-text.ts'

@@ -1,6 +1,10 @@
 /**
- * Which ended runs outlast their retention because a failure has not been dealt with. Their keys are free all the same: a
- * start that takes one moves its run aside (`../create/key-reuse.ts`).
+ * Says which ended runs are kept beyond their *retention*, the time after which an ended run is normally deleted. A
+ * failure that nothing has dealt with stays, so that an operator can still see and retry it. A failed or cancelled
+ * child stays while a retry of its parent would need it.
+ *
+ * The key of such a run is free all the same. A start that takes the key moves the run to another
+ * (`../create/key-reuse.ts`).
  */
 import { keepsFailures } from '../../model/run-retention.ts'
 import { runIdOf, type RunRow } from './rows.ts'
@@ -20,7 +24,10 @@ export function mayStayForParent(row: RunRow): boolean {
   return parent?.awaits === true && isBeingRemoved !== true && keepsFailures(row)
 }
 
-/** Whether both rows have one failure of one run. A retry between them has added its mark to the journal. */
+/**
+ * Whether both rows show the same failure of the same run. A retry between them would have added an entry to the
+ * journal.
+ */
 export function isSameFailure(before: RunRow, after: RunRow): boolean {
   if (before.state.kind !== 'failed' || after.state.kind !== 'failed' || runIdOf(before) !== runIdOf(after))
     return false

@@ -1,15 +1,17 @@
 /**
- * Whose slot a run shares in a queue with `keepSlot`. Without that, a job would keep the slot that its child needs.
+ * Lets a child run borrow the concurrency slot of an ancestor. In a queue with `keepSlot`, a job keeps its slot while
+ * it waits. If it waited for a child in the same queue, it could be occupying the very slot that the child needs.
  *
- * A child inherits the *lenders* of its parent: for each queue, the nearest ancestor that keeps a slot there. The store
- * gets the one for the child's own queue, and ignores it once that has ended. `../claim/slot-lending.ts` covers the
- * children that got no such link at their start.
+ * So each child's row lists its *lenders*: for each queue, the nearest ancestor that keeps a slot there. The child
+ * inherits the list when it is started. The run store is told the lender for the child's own queue, and lets a worker
+ * claim the child under that slot until the lender ends. `../claim/slot-lending.ts` finds the children that got no
+ * lender at their start.
  */
 import { type Lender, queueOf, type RunRow, type StoredRun } from './rows.ts'
 
 type Run = Pick<StoredRun, 'key' | 'row'>
 
-/** The parent counts unless another is named, since it may begin to keep a slot later. */
+/** The key of the run's lender in its own queue. The default is the parent, which may begin to keep a slot later. */
 export function lenderOf(row: RunRow): string | undefined {
   const queue = queueOf(row)
   if (queue === undefined) return undefined
@@ -29,7 +31,10 @@ export function withLenders({ lenders = [] }: RunRow, added: readonly Lender[]):
   return [...lenders.filter(({ queue }) => !added.some((each) => each.queue === queue)), ...added]
 }
 
-/** An owner would be fenced by the write. A run that keeps a slot needs no other. */
+/**
+ * Whether a lender may be written into the run's row. Not while it is running, since its worker would lose the run
+ * through that write. A run that keeps a slot of its own needs no lender.
+ */
 export function canBorrow({ row, isSetAside }: StoredRun): boolean {
   return (row.state.kind === 'ready' || row.state.kind === 'waiting') && row.keepsSlot !== true && isSetAside !== true
 }

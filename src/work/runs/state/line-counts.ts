@@ -1,22 +1,33 @@
 /**
- * Keeps a log's count true: every printed line is stored, or is counted by a stored notice. Each row says how many lines
- * came before it, so the count outlasts the removal of older rows with their notices.
+ * Accounts for the lines that are missing from a run's log. A program can print faster than its lines can be stored,
+ * and some are then dropped. The log gets a notice such as "[120 lines were left out]" in their place, so every printed
+ * line is either stored or counted. `output-rows.ts` calls this for each row of lines that it writes.
+ *
+ * A *source*, such as one process, numbers its lines, which reveals gaps and repeats. The *weight* of a stored line is
+ * the number of printed lines that it stands for. Each row also says how many lines came before it, so the total stays
+ * right when older rows are deleted with their notices.
  */
 import { weightOf } from '../../../base/counted-lines.ts'
 import type { LineItem } from '../../../platform/run-output.ts'
 
-/** Enough for the ranks of the largest gang. */
+/** Enough for every process of the largest gang (a group of programs that start together). */
 const sourcesRememberedMax = 256
 
-/** A part of the head of a run's output. */
+/** These fields are stored in the head of a run's output (`output-rows.ts`). */
 export interface LineCounts {
-  /** How many more lines were printed than the offsets tell. Negative if remarks prevail. */
+  /**
+   * The number of printed lines minus the number of stored ones. It can be negative, since some stored lines are
+   * remarks that stand for no printed line.
+   */
   readonly surplus?: number
   /** For each of the latest sources, the number of the last line that is stored or counted. */
   readonly sources?: readonly (readonly [source: string, end: number])[]
 }
 
-/** The row that follows the offset `last`. It has a notice for each gap in a source's numbers, and no line twice. */
+/**
+ * Returns the lines to store after the offset `last`, and the new counts. It adds a notice for each gap in a source's
+ * numbers, and leaves out lines that are stored already.
+ */
 export function countedRow(
   before: LineCounts,
   last: number,

@@ -1,6 +1,9 @@
 /**
- * Finds the runs that have moved aside (`../undos/move-aside.ts`). Their steps, tokens and earlier children still carry the
- * former key, which another run may have by now.
+ * Finds runs that have been moved to another key. An ended run is moved when a new start takes its key but the old run
+ * must be kept, for example because it still owes undos (`../undos/move-aside.ts`).
+ *
+ * The moved run's steps, tokens and earlier children still refer to its former key, which another run may have by now.
+ * So the new key is computed from the former key and the run's id, and a child can find its parent from those two.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { toUtf8 } from '../../../base/text.ts'

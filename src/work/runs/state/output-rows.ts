@@ -1,11 +1,18 @@
 /**
- * The parts that hold a run's output. A run without `hasOutput` has none.
+ * The stored format of a run's *output*: the events that its function emits, its log lines, and its progress. The
+ * worker writes it while the run executes, and any process can read it (`../output/`).
+ *
+ * Events and log lines form two *streams*, in which each item has a number, its *offset*. They are stored in these
+ * parts (named values that belong to the run). A run without `hasOutput` has none.
  *
  *     journal/output        the head: how far each stream goes, and the progress
  *     journal/events/LAST   consecutive events, written once; LAST is the offset of the last
  *     journal/log/LAST      the same for lines
  *
- * They sort after the pages of the journal.
+ * A step is *open* if it has emitted events but has not succeeded yet. If it runs again, a *drop* in the stream tells
+ * readers to discard its earlier events.
+ *
+ * The names of these parts sort after the pages of the journal.
  */
 import { sortableNumber } from '../../../base/sortable-number.ts'
 import { malformed } from '../../../kernel/engine-rows.ts'
@@ -36,7 +43,7 @@ export interface Head extends Readonly<Record<Stream, Extent>>, LineCounts {
   readonly kind: 'output'
   /** Tells a reader that no other run has taken the key. Unset in the head of a converted run. */
   readonly runId?: string
-  /** `open` is about this generation of the run. */
+  /** The generation of the run to which `open` refers. Each `step.continueAs` begins a new generation. */
   readonly generation: number
   readonly open: readonly string[] | 'all'
   /** The latest drops, so that a reader can skip events that were dropped later. */

@@ -1,6 +1,7 @@
 /**
- * Lets an erasure know which databases have receipts of `step.transaction` (`../../replay/transactions/receipts.ts`), since only the
- * program can reach them.
+ * Records which of the program's databases hold results of runs. `step.transaction` stores a step's result, its
+ * *receipt*, in the program's own database (`../../replay/transactions/receipts.ts`). When `runs.erase` deletes all
+ * data of the runs with a tag, it has to know about those databases, since only the program can reach them.
  *
  *     durable/receipts/NAME    empty; a run with tags has had a step in a database with this name
  */

@@ -1,9 +1,19 @@
 /**
- * The row of a durable run, and how it is read from the run store. `run-facts.ts` turns a row into what the store keeps,
- * `run-parts.ts` has the journal and the inbox, and `run-transactions.ts` builds the writes.
+ * Defines the row that is stored for every durable run, and reads it from the run store. Everything in a job's life is
+ * a change of this row. Its start creates it, a worker's claim makes it `running`, each step updates it, and its end
+ * stores the result. `RunSpec` has the fields that the start decides, `StoredState` the states, and `RunRow` the rest.
  *
- * Values begin with the number of their format. Within a format, fields may be added but never renamed. So a problem is
- * stored as `trouble`, and incompatible code as `misfits`.
+ * These terms recur below:
+ *
+ * - The *owner* is the worker that has claimed the run, and a *member* is any process of the system.
+ * - The *journal* is the log of the run's steps, and the *inbox* has what was sent to it (`run-parts.ts`).
+ * - An *undo* is a function that takes a step back. It is *owed* if it should have run but has not succeeded.
+ * - `workOff` is the call with which a short-lived worker executes runs for a limited time (`short-life.ts`).
+ *
+ * `run-facts.ts` encodes a row for the store, and `run-transactions.ts` builds the writes.
+ *
+ * Stored values begin with the number of their format. Within a format, fields may be added but never renamed. That is
+ * why a problem is stored as `trouble`, incompatible code as `misfits`, and a notification as `bell`.
  */
 import { CardumenError, isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import type { Address } from '../../../base/identifiers.ts'
@@ -26,12 +36,12 @@ import { decodeRow } from '../../../core/store/row-formats.ts'
 import type { StoredValue } from '../../../core/contents/interface.ts'
 import { type OwedUndo, runStates } from '../../run-types.ts'
 
-/** Keys of the engine: the outcomes of runs whose key another has taken (`../create/key-reuse.ts`). */
+/** Keys of the engine. Each keeps the outcome of a run whose key a later start has taken (`../create/key-reuse.ts`). */
 export const replacedPrefix = 'durable/ended/~replaced.'
-/** Keys of the engine, by owner and run: the inbox of a running run has changed. */
+/** Keys of the engine, by owner and run. Each tells the owner that the inbox of its running run has changed. */
 export const notificationPrefix = 'durable/bell/'
 
-/** No release begins with a control character. */
+/** Marks the label of a claim that has prefetched its run. No version's name begins with a control character. */
 const aheadPrefix = '\u0001'
 
 const none: readonly never[] = []
@@ -56,9 +66,11 @@ export interface EndedState {
   readonly kind: 'done' | 'failed' | 'cancelled'
   readonly atMs: number
   readonly value: StoredValue
-  /** Steps have followed the failure or the cancellation, and may have undone earlier ones. */
+  /**
+   * Steps have run after the failure or the cancellation, and may have undone earlier ones, so a retry may be unsafe.
+   */
   readonly mayBeUndone?: true
-  /** These four are as in the `Outcome` of an execution. */
+  /** These four say whether a retry is safe, and what has become of the undos. See `Outcome`. */
   readonly needsForce?: true
   readonly retryObstacle?: RetryObstacle
   readonly hasOpenUndos?: true
@@ -72,7 +84,7 @@ export type StoredState =
       readonly kind: 'running'
       readonly owner: Address
       readonly trouble?: string | undefined
-      /** If the owner ends now, that counts as this run's fault (`../execute/trial.ts`). */
+      /** If the owner dies now, the crash counts against this run (`../execute/trial.ts`). */
       readonly isOnTrial?: true | undefined
       /** The time that orders the run among ready runs, if it differs from `startedAtMs`. */
       readonly sinceMs?: number
@@ -86,7 +98,10 @@ export type StoredState =
       readonly isTimed?: true
       /** No call of `workOff` with less time left claims the run. Infinity asks for a whole call (`short-life.ts`). */
       readonly needsMs?: number
-      /** The run has not fitted a whole call, and has the last priority until it is claimed. This is its own. */
+      /**
+       * The run was too long for a whole call of `workOff`, so it has the lowest priority until it is claimed. This is
+       * the priority that it gets back.
+       */
       readonly ownPriority?: number
     }
   | {
@@ -102,7 +117,10 @@ export type StoredState =
       readonly children: number
       /** The problem, if the run waits because it could not be executed. */
       readonly trouble?: string
-      /** A warning that the function may still have been busy. Correct programs can cause it, so the run is not stuck. */
+      /**
+       * A warning that the function may still have been busy outside of its steps. Correct programs can cause it, so
+       * the run does not count as stuck.
+       */
       readonly doubt?: string
       /** A member watches whether the function goes on (`../execute/parked-executions.ts`). */
       readonly isParked?: true
@@ -114,7 +132,7 @@ export type StoredState =
       readonly atMs: number
       readonly message: string
       readonly isMisfit?: true
-      /** Only its time was too short, so its code can still clean up after a cancellation. */
+      /** The run has stopped only for lack of time, so its code can still clean up after a cancellation. */
       readonly mayCleanUp?: true
     }
   | EndedState
@@ -155,7 +173,7 @@ export interface RunSpec extends Retention {
   readonly lenders?: readonly Lender[] | undefined
   /** The run is a failure handler or descends from one, so its own failure starts none. */
   readonly isOfHandler?: true
-  /** The run is a failure handler. Those in older rows lack this, and so keep the branches that they took. */
+  /** The run is a failure handler. Handlers in older rows lack this field, so that their replay does not change. */
   readonly isHandler?: true
   /** Tells this start from others with the same key. Unset if the key was generated. */
   readonly startId?: string | undefined
@@ -172,11 +190,17 @@ export interface RunSpec extends Retention {
   readonly inheritedTagCount?: number | undefined
   /** A step has started the run as a shared child (`shared-calls.ts`). Unset in older rows. */
   readonly isShared?: true | undefined
-  /** These three are as in `JobSettings`. */
+  /**
+   * As in `JobSettings`. `carried` is the caller's context, such as a tenant. `given` is set while the run still lacks
+   * its function's defaults, and lists the options that the caller has set. `place` has a group and a priority for a
+   * queue that is not known yet.
+   */
   readonly carried?: Uint8Array | undefined
   readonly given?: readonly string[] | undefined
   readonly place?: JobSettings['place']
-  /** Set beside `given`: the period of a throttle, below which the defaults must not lower the retention. */
+  /**
+   * Set while the run lacks its defaults: the period of its throttle, below which they must not lower the retention.
+   */
   readonly throttledMs?: number | undefined
   /** The key of the row that leads later triggers to this run (`../start/triggers.ts`). */
   readonly trigger?: string
@@ -188,7 +212,7 @@ export interface RunSpec extends Retention {
   readonly traceContext?: TraceContext | undefined
 }
 
-/** The ancestors of a child, as the digests of `run-ancestors.ts`. */
+/** The ancestors of a child, each as a hash of its key and id (`run-ancestors.ts`). */
 export interface Lineage {
   /** Those above its parent, from the first on. */
   readonly above?: readonly string[]
@@ -217,40 +241,63 @@ export interface RunRow extends RunSpec {
   readonly versions: readonly string[]
   /** The code that the run has proved incompatible with (`incompatibilityOf`). */
   readonly misfits?: readonly string[] | undefined
-  /** When the run was last set aside for its `misfits`. Unset once it has recorded more, and in older rows. */
+  /**
+   * When the run last had to wait or stop because no live code fitted it. Unset once it has recorded more, and in older
+   * rows.
+   */
   readonly setAsideAtMs?: number | undefined
-  /** The run was stopped, and is tried again although its code may be the same. If it stops at the same point, that is not reported again. */
+  /**
+   * The run was stopped for incompatible code, and is tried again on code that may be the same. If it stops at the same
+   * point, that is not reported again.
+   */
   readonly wasStopped?: true | undefined
   readonly pin?: Pin | undefined
   /** The version of a pin that an operator has removed. The run is not pinned to it again. */
   readonly unpinnedFrom?: string | undefined
   /** The declared key of a successor that exists already, and is being given this run's messages. */
   readonly passesTo?: string | undefined
-  /** The route of the workers to which another has passed the run on (`../decide/routing.ts`). */
+  /**
+   * Set if a worker has passed the run on to other code: the version or worker that should claim it
+   * (`../decide/routing.ts`).
+   */
   readonly referredTo?: string | undefined
-  /** The time of the journal's last entry, or else of the first attempt's end. The last few members that have added entries or ended an attempt, in order. */
+  /**
+   * `atMs` is the time of the journal's last entry, or else of the first attempt's end. `members` are the last few that
+   * have added entries or ended an attempt, in order.
+   */
   readonly recorded?: { readonly atMs: number; readonly members: readonly string[] } | undefined
-  /** The journal is this many pages, followed by `tail`. That has only marks of retries. */
+  /**
+   * The journal consists of this many separately stored pages, followed by `tail`, which has only the entries that mark
+   * retries.
+   */
   readonly pages: number
   readonly tail: readonly StoredEntry[]
   /** How many messages the run has taken from its inbox. */
   readonly received: number
-  /** The messages that schemas have refused. `received` is that count with the latest of them. */
+  /**
+   * How many messages the run's schemas have refused, with the latest reason and the value of `received` at that time.
+   */
   readonly refused?: { readonly count: number; readonly reason: string; readonly received: number }
-  /** Executions that ended with their thread or member since the journal last grew. */
+  /** How many executions have been lost since the journal last grew, because their thread or member died. */
   readonly losses: number
   /** The number of members lost in a row. Unset if the latest loss was that of a thread. */
   readonly memberLosses?: number | undefined
-  /** A member has ended with this run claimed ahead, which counted as no loss. The run may have been the cause. */
+  /**
+   * A member has died while it had prefetched this run. That was not counted as a loss, but the run may have been the
+   * cause.
+   */
   readonly wasSpared?: true | undefined
-  /** How often an orderly close has cut the run off, and how far it had got then (`crash-counts.ts`). */
+  /** How often a closing worker has interrupted the run, and how far the run had got then (`crash-counts.ts`). */
   readonly cutOffs?:
     | {
         readonly count: number
         readonly byMembers: number
         /** How many of them were the end of a call of `workOff`. Unset in older rows. */
         readonly byCalls?: number
-        /** The run would have stopped, but it is ending. Its next owner ends it without its code. */
+        /**
+         * The run has reached the limit while it was cleaning up, so it cannot be stopped. Its next owner ends it
+         * without calling its code.
+         */
         readonly isFinal?: true
         readonly at: string
       }
@@ -261,7 +308,10 @@ export interface RunRow extends RunSpec {
   readonly obstructedAtMs?: number | undefined
   /** The end of the journal when an execution last ended without a report (`journalEndOf`). */
   readonly cutOffAt?: string | undefined
-  /** For a work without a release: the `serve` call that wrote all records, and the end of the journal (`../code/code.ts`). */
+  /**
+   * For a work without a stated release: the `serve` call that wrote all records, and the end of the journal at that
+   * time. It shows whether the next execution has the same code (`../code/code.ts`).
+   */
   readonly recordedBy?: string | undefined
   /** The failed attempts that were retried. `error` is the error of the last attempt, if it is small. */
   readonly failures?:
@@ -281,7 +331,10 @@ export interface RunRow extends RunSpec {
     | undefined
   /** Stored before the first step begins, because a step has no record until it ends. With `declaresSteps`, the claim does that. */
   readonly hasSteps?: true | undefined
-  /** Only `step.cleanup` and undos begin after a cancellation. Unset in older rows, whose plain steps may be cleanups too. */
+  /**
+   * After a cancellation, only `step.cleanup` and undos begin. Unset in older rows, in which ordinary steps may clean
+   * up too.
+   */
   readonly skipsPlainSteps?: true | undefined
   /** The run has events, a log or progress (`output-rows.ts`). */
   readonly hasOutput?: true | undefined
@@ -301,7 +354,10 @@ export interface RunRow extends RunSpec {
   readonly formerJob?: JobPlacement | undefined
   /** The queue had `keepSlot` when the job was last claimed. */
   readonly keepsSlot?: boolean
-  /** The job backs off under a limit of 1, so no later job may pass it. Its next claim clears this. */
+  /**
+   * The job waits for its next attempt in a queue or group that runs one job at a time, so no later job may overtake
+   * it. Its next claim clears this.
+   */
   readonly keepsPlace?: true | undefined
   /** The function is known to await something that is not a step, so its next execution is not parked. */
   readonly staysAwake?: true | undefined
@@ -311,25 +367,35 @@ export interface RunRow extends RunSpec {
   readonly unreadStarts?: string
   /** The run has called a child, whose outcome may arrive while the run fails. */
   readonly hasCalls?: true
-  /** It has had a step with `cancellable: false` beside a call, so only its own code cancels its children. */
+  /**
+   * The run has had a step with `cancellable: false` while it was calling a child. So only its own code may cancel its
+   * children.
+   */
   readonly shieldsCalls?: true
   /** An entry of the journal concerns an undo. */
   readonly hasUndos?: true | undefined
-  /** It has begun an undo, or recorded that a failed child may have. A new run with its key would reuse the keys of undone steps. */
+  /**
+   * The run has begun an undo, or has recorded that a failed child may have. A new run with its key would reuse the
+   * idempotency keys of the undone steps.
+   */
   readonly hasUndone?: true
   /** The first undos that the run owes (`../undos/owed-undos.ts`). Never empty. */
   readonly owedUndos?: readonly OwedUndo[] | undefined
   /** The undos that were open at a `step.continueAs`. The run owes them unless it succeeds. */
   readonly earlierUndos?: readonly OwedUndo[] | undefined
-  /** Set while the run only repeats undos: the outcome that it gets back afterwards. */
+  /** Set while an ended run is executed again only to repeat its undos: the outcome that it gets back afterwards. */
   readonly endedAs?: EndedState | undefined
-  /** Only undos are left to run, so the run may go to older code that has them. False once it has tried all. */
+  /**
+   * Only undos are left to run, so the run may go to older code that has them. False once it has tried all live code.
+   */
   readonly seeksUndo?: boolean | undefined
   /** The run's former key, from which the keys of its steps follow (`../undos/move-aside.ts`). */
   readonly movedFrom?: string
-  /** The run has moved for its messages or its failure, and not only for its undos. So it may be retried. */
+  /**
+   * The run was moved to another key to keep its messages or its failure, and not only its undos. So it may be retried.
+   */
   readonly keepsMessages?: true | undefined
-  /** The run's journal is incomplete, as while a fork is copied. It can only be removed. */
+  /** The run's journal is incomplete, as while it is being copied for a fork. The run can only be removed. */
   readonly isBeingRemoved?: true
 }
 
@@ -385,7 +451,10 @@ export interface Continuation {
   readonly generation: number
   readonly functionName: string
   readonly input: StoredValue
-  /** Message receipts with a version below `revision` may be deleted once the run's retention has passed since `atMs`. */
+  /**
+   * When the receipts by which repeated messages are recognised may be deleted: those with a version below `revision`,
+   * once the run's retention has passed since `atMs`.
+   */
   readonly receipts: { readonly revision: number; readonly atMs: number }
 }
 
@@ -395,7 +464,10 @@ export interface StoredRun {
   readonly version: number
   /** The row can be read again, but the store still counts the run as stopped (`set-aside.ts`). */
   readonly isSetAside?: true
-  /** Its owner has claimed it ahead, and has not written since. So it may be held, or may have begun. */
+  /**
+   * Its owner has prefetched it (`claimAhead`), and has not written since. So it may still wait for a slot, or may have
+   * begun.
+   */
   readonly isAhead?: true
 }
 
@@ -443,7 +515,9 @@ export function isRecord({ kind }: StoredEntry): boolean {
   return kind !== 'retried'
 }
 
-/** Changes with every record, so a field that stores it goes stale by itself. */
+/**
+ * Identifies the current end of the journal. It changes with every record, so a field that stores it needs no clearing.
+ */
 export function journalEndOf({ continuation, pages, tail }: RunRow): string {
   return `${continuation?.generation ?? 0}.${pages}.${tail.filter(isRecord).length}`
 }
@@ -463,8 +537,9 @@ export function runIdOf({ startId, startedAtMs }: RunSpec): string {
 }
 
 /**
- * The number in the keys of the run's steps. It grows with each `step.continueAs`. A child with a derived key counts
- * from 0: its key already sets it apart from the children of other runs, and a restart must reuse the same step keys.
+ * The *generation* of the run, a number in the idempotency keys of its steps. It grows with each `step.continueAs`. A
+ * child whose key is derived from its parent's counts from 0: that key already sets it apart from the children of other
+ * runs, and a restart must reuse the same step keys.
  */
 export function generationOf(row: RunRow): number {
   return row.continuation?.generation ?? firstGenerationOf(row)
@@ -536,7 +611,10 @@ export type PackedState =
 /** The arguments of the start, and those of the latest `step.continueAs`. */
 export type PackedInput = readonly [first: StoredValue, continued?: StoredValue]
 
-/** @throws CardumenError `state-damaged`, `state-newer`. */
+/**
+ * Decodes a run. A claim or an expired timer changes a run's state without rewriting its row, so this applies those.
+ * @throws CardumenError `state-damaged`, `state-newer`.
+ */
 export function runOf(entry: RunEntry): StoredRun {
   const { key, version, facts, claim } = entry
   const row = writtenRowOf(entry)
@@ -555,7 +633,7 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   const packed = decodeRow({ key: name, value: details })
   const inputs = decodeRow({ key: name, value: input })
   if (!isPackedDetails(packed) || !Array.isArray(inputs)) throw malformed(name)
-  // Patterns for arrays would create iterators.
+  // Destructuring as an array would allocate an iterator.
   const { 0: first, 1: continued = first } = inputs as unknown as PackedInput
   const { queue, group, order, tags } = facts
   const row = unpackedRow(packed, facts, first)
@@ -572,8 +650,9 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
 }
 
 /**
- * Older rows have `hasSteps` also for a job whose function had steps only in other jobs. A step
- * that has begun leaves a record or a cut-off by the time its attempt has failed, so a row without either has none.
+ * Whether `hasSteps` is wrongly set. Older rows have it also for a job whose function had steps only in other jobs. A
+ * step that has begun leaves a record or a `cutOffAt` by the time its attempt has failed, so a failed job without
+ * either had no step.
  */
 function hasFailedWithoutStep(row: RunRow): boolean {
   const { state, failures, cutOffAt, losses } = row
@@ -626,7 +705,10 @@ export function isAhead({ claim }: RunEntry): boolean {
   return claim?.label.startsWith(aheadPrefix) === true
 }
 
-/** The label must be only the version. After a marked claim, the owner may begin a step without a write. */
+/**
+ * The row as a claim has changed it. `label` must be the bare version, without `aheadPrefix`. `isMarked` means that the
+ * function declares steps: the owner may then begin one without a write, so the row counts as having steps.
+ */
 export function asClaimed(row: RunRow, facts: RunFacts, { label, isMarked }: NonNullable<RunEntry['claim']>): RunRow {
   const state = { kind: 'running', owner: facts.owner as Address, sinceMs: facts.dueMs ?? row.startedAtMs } as const
   // A job may work outside of steps and leave no record, so the claim records the version that begins it.

@@ -1,8 +1,9 @@
 /**
- * What a child knows of its ancestors, so that a cancellation finds it after the runs in between were removed.
+ * Stores the ancestors of a child run in its row, as its *lineage*. Cancelling a run with its descendants must find a
+ * grandchild even if the run in between has already been deleted, so the link to the parent is not enough.
  *
  * A chain of children may be endless, so a row keeps only its first and its nearest ancestors. Each is kept as a
- * *digest*: a hash of its key, followed by one of its id.
+ * *digest*: a hash of its key, followed by a hash of its id, which tells apart the runs that have had that key.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { toUtf8 } from '../../../base/text.ts'
@@ -20,7 +21,10 @@ export function digestOfRun(run: Run): string {
   return digestOf(firstKeyOf(run), runIdOf(run.row))
 }
 
-/** Without an id, as in older links, it is the part that all runs with this key share. */
+/**
+ * Without an id, which older links to a parent lack, this is the prefix that the digests of all runs with this key
+ * share.
+ */
 export function digestOf(key: string, id?: string): string {
   return hashOf(key, keyBytes) + (id === undefined ? '' : hashOf(id, idBytes))
 }

@@ -1,4 +1,12 @@
-/** Turns a run's row into what the run store keeps: the facts by which it chooses and finds the run, and the rest as bytes. */
+/**
+ * Encodes a run's row (`rows.ts`) for the run store, whenever the run is written. The store does not understand rows,
+ * and keeps three things for each run:
+ *
+ * - The *facts* are the fields that it can see, such as the state, the queue and the due time. It uses them to choose
+ *   the runs for a worker's claim, and to answer queries.
+ * - The *details* are the rest of the row, as opaque bytes.
+ * - The *input* has the arguments. It is separate, so that they are not written again at every step.
+ */
 import { priorityOf } from '../../model/job-options.ts'
 import type { RunFacts, RunPut } from '../../../platform/run-store.ts'
 import { encodeRow } from '../../../core/store/row-formats.ts'
@@ -77,12 +85,13 @@ function detailsOf(row: RunRow): Uint8Array {
 }
 
 function namedFieldsOf(row: RunRow): Partial<RunRow> | null {
-  // A rest pattern would cost as much as the encoding.
+  // Destructuring with a rest pattern would cost as much as the encoding.
   let named: Record<string, unknown> | null = null
   for (const field in row) {
     const value = row[field as keyof RunRow]
     if (value === undefined || unnamedFields.has(field)) continue
-    // The key of a lender must not outlast its erasure in a shared child. A retry gets lenders again.
+    // An ended run drops its lenders. A shared child must not keep the key of a run that is later erased, and a retry
+    // gets lenders again.
     if (field === 'lenders' && hasEnded(row.state)) continue
     named ??= {}
     named[field] = field === 'continuation' ? { ...row.continuation, input: undefined } : value
@@ -90,7 +99,10 @@ function namedFieldsOf(row: RunRow): Partial<RunRow> | null {
   return named
 }
 
-/** It counts the fields, so that it also keeps those that a later release has added. */
+/**
+ * Uses the short form only if the state has no other fields. Counting them also preserves those that a later release
+ * has added.
+ */
 function packedState(state: StoredState): PackedState {
   const count = Object.keys(state).length
   if (state.kind === 'ready' && count === 2) return [stateCodes.ready, state.sinceMs]
@@ -132,7 +144,7 @@ function factsOf(row: RunRow): RunFacts {
   }
 }
 
-/** Empty unless only some workers may have the run. */
+/** The run's *route*, a label that says which workers may claim it. Empty if any worker with the newest code may. */
 export function routeOf(row: RunRow): string {
   const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
   return isSuspect(row) ? suspectRouteOf(route) : route
@@ -153,7 +165,10 @@ function hasPlace({ state, keepsPlace }: RunRow): boolean {
   return state.kind === 'waiting' && keepsPlace === true && Number.isFinite(state.wakeAtMs) && state.isMisfit !== true
 }
 
-/** The earlier children of a moved run name its former key as their lender, so it gives up the slot that they need. */
+/**
+ * A run that has moved to another key gives up its slot while it awaits children. Those name its former key as their
+ * lender (`lenders.ts`), so they could not borrow the slot.
+ */
 function mayKeepSlot({ state, movedFrom }: RunRow): boolean {
   return state.kind === 'waiting' && movedFrom !== undefined ? state.children === 0 : !isFinished(state)
 }
@@ -162,14 +177,17 @@ export function versionRouteOf(version: string): string {
   return `version ${version}`
 }
 
-/** Suspects have routes of their own, so that a worker without room for a trial can leave them (`../execute/trial.ts`). */
+/**
+ * A run that is suspected of crashing workers has a route of its own. A worker that cannot isolate another such run
+ * (`../execute/trial.ts`) can then leave them out of its claims.
+ */
 export function suspectRouteOf(route: string): string {
   return `suspect ${route}`
 }
 
 /**
- * The deadline, if the run may wait beyond it without an owner (`../end/deadlines.ts`). A run with steps does so only if it is
- * stopped or queued. Otherwise it is ready, or wakes by its deadline.
+ * The run's deadline, if it could pass while no worker has the run, so that `../end/deadlines.ts` must enforce it. For
+ * a run with steps, that is so only while it is stopped or in a queue. Otherwise it is ready, or wakes by its deadline.
  */
 export function unownedDeadlineOf(row: RunRow): number | undefined {
   const { deadlineAtMs, state, job } = row

@@ -1,4 +1,7 @@
-/** Why a run has failed, in one line. It leaves out the run's key, so that runs which fail alike have the same text. */
+/**
+ * Sums up a run's error in one line without secrets, for listings, logs and the SQL views. The line leaves out the
+ * run's key, so that runs which fail in the same way have the same text and can be grouped.
+ */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { decode } from '../../../base/codec/codec.ts'
 import { codesOf, innerMessagesOf, missingMessageOf } from '../../../base/error-details.ts'
@@ -12,8 +15,9 @@ const charactersMax = 300
 const causesMax = 2
 const causeCharactersMax = 110
 /**
- * The subject of the replayer's messages, whose key is a JSON string. The message of a parent contains that of its child.
- * Older rows have the key without escapes, and only the words after it show where it ends.
+ * These patterns match `The run "KEY"` in an error's message. It can occur several times, since the message of a parent
+ * contains that of its child. The key is a JSON string, except in older rows. There it has no escapes, and only the
+ * words after it show where it ends.
  */
 const quotedKey = String.raw`"(?:[^"\\]|\\.)*"`
 const knownVerb = '(?=failed(?:: | at step)|was cancelled|has missed its deadline)'
@@ -35,11 +39,14 @@ export function failureTextOf(value: StoredValue): string {
   return shortLine(text, charactersMax - ending.length) + ending
 }
 
-/** The messages of the wrapped errors that the line would lack, also because a long message, such as a query, precedes them. */
+/**
+ * The messages of the error's causes that the line would otherwise lack. That includes those which `text` has, but
+ * after so long a message, such as a query, that they would be cut off.
+ */
 function causesOf(error: unknown, text: string): string {
   const kept = text.length > charactersMax ? text.slice(0, charactersMax / 2) : text
   const lacking = innerMessagesOf(error, kept).filter((each) => !kept.includes(each.slice(0, causeCharactersMax)))
-  // The innermost say most.
+  // The innermost causes are the most informative.
   const shown = lacking.slice(-causesMax)
   const lines = shown.map((each) => shortLine(each, Math.floor(causeCharactersMax / shown.length)))
   return lines.length === 0 ? '' : ` (${lines.join('; ')})`

@@ -1,5 +1,7 @@
 /**
- * The parts of a run in the run store, and how they are read. They are removed with their run.
+ * Names and reads the *parts* of a run: the named values that the run store keeps beside its row, and deletes with it.
+ * The main ones are the *journal*, the log of steps that a worker replays to continue the run, and the *inbox*, where
+ * things sent to the run wait until it takes them.
  *
  *     journal/PAGE      the entries of one commit, written once
  *     journal/bell      the inbox has changed, so the owner must read it before it suspends the run
@@ -58,7 +60,9 @@ export function generationPartOf(generation: number): string {
   return `journal/generation-${generation}`
 }
 
-/** The holder of a journal's large values. */
+/**
+ * The name under which a journal's large values are referenced. They are stored separately, and kept while it exists.
+ */
 export function holderKeyOf(key: string, generation = 0): string {
   return generation === 0 ? rowNameOf(key) : rowNameOf(key, generationPartOf(generation))
 }

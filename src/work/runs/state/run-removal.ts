@@ -1,4 +1,10 @@
-/** Removes one ended run, for its retention, a deletion, or a start that takes its key. */
+/**
+ * Deletes one ended run, which is the last event in a job's life. That happens when a user deletes the run, or when a
+ * new start takes its key. (Expired runs are normally deleted in bulk, by `../end/retention.ts`.)
+ *
+ * A caller or a parent may still be waiting for the run's result. So the outcome can be kept for a short time in a
+ * separate row (`ReplacedRow`).
+ */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { attempt } from '../../../base/thrown.ts'
 import { asRead } from '../../../kernel/engine-rows.ts'
@@ -27,7 +33,10 @@ export async function readKeptOutcome(engine: Engine, key: string, runId: string
   return kept && (decodeRow(kept) as ReplacedRow).state
 }
 
-/** Like `removeRun`, for a shared child whose parents have yet to get its outcome. On a full disk they lose it. */
+/**
+ * Like `removeRun`, for a shared child whose parents have yet to get its outcome. That outcome is kept for them, unless
+ * the disk is full.
+ */
 export async function removeAwaitedRun(engine: Engine, run: StoredRun, also: RunChange = noChange): Promise<boolean> {
   const { state } = run.row
   const then = hasEnded(state) ? [keptOutcome(run, state, state.atMs)] : []
@@ -46,7 +55,10 @@ export async function removeRun(engine: Engine, run: StoredRun, also: RunChange 
   return (await engine.transact(together(removal, also))).succeeded
 }
 
-/** Runs a removal that a user has asked for. Unlike an expiry, it gives the runs' large values no grace. */
+/**
+ * Calls `remove`, for a deletion that a user has asked for. The runs' large values then get no grace period, whereas
+ * after an expiry they are kept for a while.
+ */
 export function eraseRuns<Result>(
   engine: Engine,
   runs: readonly StoredRun[],

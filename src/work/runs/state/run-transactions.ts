@@ -1,6 +1,10 @@
 /**
- * The changes of a durable run, each as the conditions and operations of a transaction, so that several can be committed
- * together. If a condition fails, the writer reads the run again and builds a new change.
+ * Builds the writes that take a run through its life: starting it, updating its row, delivering to its inbox, retrying
+ * it, and so on. Nothing here talks to the engine. Each write is returned as a `RunChange`, the conditions and
+ * operations of a transaction, so that a caller can combine several with `together` and commit them atomically.
+ *
+ * Concurrency control is optimistic. A change usually requires that the run still has the version that was read. If a
+ * condition fails, the writer reads the run again and builds a new change.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -103,7 +107,10 @@ export function firstRow(spec: RunSpec): RunRow {
   return Object.assign(emptyRow(spec, spec.input, spec.retentionMs, state), spec)
 }
 
-/** The row that holds a key while records are copied to it. No worker executes it, and the sweep removes it after a crash. */
+/**
+ * A placeholder row that reserves a key while a journal is copied to it, as for a fork. No worker executes it, and it
+ * expires by itself if the copying process crashes.
+ */
 export function reservedRow(row: RunRow, nowMs: number): RunRow {
   const value = encode(new CardumenError('cancelled', 'The records of this run have not all been copied.'))
   return {
@@ -130,7 +137,8 @@ export function interruptedState(
 }
 
 /**
- * The row that undoes a claim ahead: the run waits in its old place.
+ * The row with which a worker gives back a run that it has prefetched (`claimAhead`). The run keeps its position in its
+ * queue.
  * @param written - the row as it was before the claim.
  */
 export function unclaimedRow({ row }: StoredRun, written: RunRow): RunRow {
@@ -140,7 +148,7 @@ export function unclaimedRow({ row }: StoredRun, written: RunRow): RunRow {
   return { ...row, versions: written.versions, state: enter.ready('release', sinceMs, details) }
 }
 
-/** Like `unclaimedRow`, if the owner is gone. The run may then have begun. */
+/** Like `unclaimedRow`, if the worker that prefetched the run has died. The run may then have begun. */
 export function afterLostClaimAhead(run: StoredRun, written: RunRow): RunRow {
   const { row } = run
   const unclaimed = unclaimedRow(run, written)
@@ -177,7 +185,10 @@ function withRetentionOfState(row: RunRow): RunRow {
   return { ...row, retentionMs: hasEnded(state) ? times[state.kind] : retentionFor(times).retentionMs }
 }
 
-/** Fails if the run has changed since it was read. If the run has an owner, this fences it and cuts off its steps. */
+/**
+ * Changes fields of the row, and fails if the run has changed since it was read. If a worker is executing the run, its
+ * next write fails after this, so the row also notes that its steps were interrupted.
+ */
 export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
   const row = run.row.state.kind === 'running' ? asCutOff({ ...run.row, ...fields }) : { ...run.row, ...fields }
   return changeOfRun(writeOf(run, row))
@@ -212,7 +223,7 @@ export interface RetryMode {
 export function deadlineAfterRetry(row: RunRow, atMs: number, deadlineMs: number | undefined): Partial<RunRow> {
   if (deadlineMs === undefined)
     return (row.deadlineAtMs ?? Infinity) > atMs ? {} : { deadlineAtMs: undefined, deadlineMs: deadlineMsOf(row) }
-  // The defaults that a run has yet to get must not replace it.
+  // If the run has yet to get its function's defaults, they must not replace this deadline.
   const given = row.given && [...new Set([...row.given, 'deadlineMs'])]
   if (deadlineMs === Infinity) return { deadlineAtMs: undefined, deadlineMs: undefined, given }
   return { deadlineAtMs: atMs + deadlineMs, deadlineMs, given }

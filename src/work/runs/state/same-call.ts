@@ -1,6 +1,10 @@
 /**
- * Whether two starts are the same call: of one function, with the same arguments and the same carried value. Both are stored
- * as the caller has written them, and compared in a sorted form.
+ * Tells whether two starts are the same call: of one function, with the same arguments and the same carried value (the
+ * caller's context, such as a tenant). This makes a start idempotent. If a run already has the key, a start of the same
+ * call returns that run, and any other start is normally refused.
+ *
+ * Arguments and carried values are stored as the caller wrote them. They are compared in a sorted form, so the order of
+ * an object's properties does not matter.
  */
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { areSameArguments, isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
@@ -25,7 +29,10 @@ export async function isSameCall(contents: Values, left: StoredCall, right: Stor
   return areSameArguments(await contents.load(left.input), await contents.load(right.input))
 }
 
-/** What is known without a read of the value as it would be with a Uint8Array for each Buffer. */
+/**
+ * The digest or the size of the arguments, as far as they are known without loading them. Both treat a Buffer like a
+ * Uint8Array.
+ */
 function plainSummaryOf(input: StoredValue): { readonly digest?: string; readonly sizeBytes?: number } {
   if (input instanceof Uint8Array) return { sizeBytes: unmarked(input).length }
   return input.unmarkedDigest === undefined ? input : { digest: input.unmarkedDigest }

@@ -1,9 +1,12 @@
 /**
- * Keeps the descendants of a cancelled run from multiplying. The runs that a *sealed* run starts are cancelled from the
- * beginning, and those that it calls, as its cleanup may, are sealed too. A retry removes the seal.
+ * Makes sure that cancelling a run with its descendants catches all of them, even those that are being started at that
+ * moment. The caller *seals* each run that it cancels. The children that a sealed run starts are cancelled from the
+ * beginning. Those that it calls and awaits, as its cleanup may, do run, but are sealed too. A retry removes the seal.
  *
- * The seal is a part of the run, and a condition of every commit that starts a child. A chain may grow faster than a caller
- * can seal its end. The caller then names its ancestors in `durable/sealed/ID`, which only the links of long chains read.
+ * The seal is stored with the run, and every commit that starts a child checks it.
+ *
+ * A chain in which each child starts the next may grow faster than the caller can seal its end. The caller then lists
+ * the chain's ancestors in the row `durable/sealed/ID`. Only runs that are deep in a chain read those rows.
  */
 import { attempt } from '../../../base/thrown.ts'
 import { entriesBelow } from '../../../kernel/engine-rows.ts'
@@ -15,7 +18,7 @@ import { isCancelAsked, readableJournal, readPart, rowOfPart, sealPart } from '.
 import { runIdOf, type StoredRun } from './rows.ts'
 
 export const sealedChainsPrefix = 'durable/sealed/'
-/** The row of a caller that has crashed counts for this long. */
+/** A row in `durable/sealed/` is valid for this long, in case its writer crashes before deleting it. */
 const chainsSealedMs = 60_000
 const digestsMax = 2_048
 
@@ -30,7 +33,10 @@ interface SealedChains {
   readonly untilMs: number
 }
 
-/** It has no condition on the version, which a busy run would fail. The id keeps it from applying to the key's next run. */
+/**
+ * The write that seals a run. It does not require the run's version, which a busy run changes all the time. `runId`
+ * keeps the seal from applying to a later run with the same key.
+ */
 export function sealOf(key: string, runId: string, atMs?: number): RunChange {
   return changeOfRun({ key, parts: [{ name: sealPart, value: encodeRow([{ kind: 'sealed', runId, atMs }]) }] })
 }
@@ -56,7 +62,10 @@ export async function readSeal(
   return { isSealed: allAncestorsOf(row).some((digest) => sealed.has(digest)), check }
 }
 
-/** In older rows, a retried run still has its seal. Unlike the entry of an automatic attempt, that of a retry has `skipsUnasked`. */
+/**
+ * In older rows, a retry has not removed the seal, so this looks for one in the journal. The entry of a retry has
+ * `skipsUnasked`, unlike that of an automatic attempt.
+ */
 async function wasRetriedSince(engine: Engine, run: StoredRun, { atMs }: Seal): Promise<boolean> {
   if (atMs === undefined || (await isCancelAsked(engine, run.key))) return false
   const journal = await readableJournal(engine, run)

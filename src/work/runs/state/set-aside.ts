@@ -1,6 +1,10 @@
 /**
- * A run whose row cannot be read is set aside, so that it holds up no other: it counts as stopped, and its bytes stay as
- * they are. Once it can be read again, because it was restored or this program was upgraded, it continues.
+ * Keeps a run whose row cannot be read from blocking other work. The row may be damaged, or written by a newer version
+ * of Cardumen. Workers would claim such a run again and again, and it could occupy a slot of its queue.
+ *
+ * So the run is *set aside*: the store counts it as stopped, and its bytes stay as they are. The oldest worker checks
+ * these runs regularly. Once a row can be read again, because it was restored or the program was upgraded, the run
+ * continues.
  */
 import type { Engine } from '../../../platform/engine.ts'
 import type { RunEntry, RunFacts, RunPage } from '../../../platform/run-store.ts'
@@ -46,7 +50,10 @@ export async function restoreSetAside(engine: Engine, after: RunPage['after']): 
   return undefined
 }
 
-/** A child that has ended meanwhile could not wake its parent, and an owner has dropped the run. */
+/**
+ * The run becomes ready if it was running, since its worker has dropped it. So does one that awaits children, since a
+ * child that has ended meanwhile could not wake it.
+ */
 function restorationOf(run: StoredRun): RunChange {
   const { state, startedAtMs } = run.row
   const mayBeDue = state.kind === 'running' || (state.kind === 'waiting' && state.children > 0)

@@ -1,11 +1,13 @@
 /**
- * The rows by which parents await a *shared child*: a run that a step with `onConflict: 'use-existing'` starts or finds.
+ * Records which runs are waiting for a *shared child*. That is a run which a step with `onConflict: 'use-existing'`
+ * starts or finds, so that many parents can await one piece of work. Each waiting call has a row:
  *
  *     durable/shared-call/CHILD/CALL    one for each `step.call` that has no outcome yet; both parts are hashes
  *
- * A shared child has no parent in its row, so nothing that acts on a parent's children reaches it. Nor does it know who
- * awaits it: there may be more parents than fit into the commit of its end. Instead
- * `../claim/shared-outcomes.ts` delivers its outcome, and deletes each row in the commit of that delivery.
+ * An ordinary child names its parent in its own row, and delivers its outcome in the commit that ends it. A shared
+ * child names no parent, so cancelling a parent does not reach it. It may also have more parents than fit into one
+ * commit. So `../claim/shared-outcomes.ts` delivers its outcome afterwards, and deletes each of these rows in the
+ * commit of that delivery.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { toUtf8 } from '../../../base/text.ts'

@@ -1,27 +1,37 @@
 /**
- * The times of one call of `workOff`, by the member's own clock, and what still fits into them.
+ * Tracks the time that is left in one call of `system.workOff`. With that call, a short-lived process such as a
+ * serverless function executes runs for a limited time, and then leaves. The worker asks this class whether a run still
+ * fits, and when to stop. All times are by the member's own clock.
  *
- * Whatever is claimed *early* in the call has had all the time that a call can give. Later, a run may lack the time that
- * it needs. It is then ready for the next call, under a route that names that time. So a late call does not claim it again,
- * and uses up none of its queue's rate, while the store keeps its place in the order.
+ * A run that is claimed *early*, in the first tenth of the time, gets all the time that any call could give it. Later,
+ * a run may need more than is left. It is then *deferred*: it becomes ready for the next call.
+ *
+ * A deferred run gets a *route*, a label by which claims select runs, that names the time it needs. A worker with less
+ * time leaves that route out of its claims. So it neither claims the run again nor uses up the queue's rate limit, and
+ * the run keeps its position in the queue.
  */
 import { closeTimeoutMsDefault } from '../../../kernel/closing-time.ts'
 import type { Clock } from '../../../platform/clock.ts'
 import type { TimeLeft } from '../../model/journal.ts'
 
-/** The end of the time is kept for handing runs back and leaving: this much, or a quarter of a short time. */
+/**
+ * The time that is reserved at the end for handing runs back and leaving. A short call reserves a quarter of its time.
+ */
 const leavingMsMax = 2_000
-/** The answer comes this long before the end at the latest, or a twentieth of a short time. */
+/** `workOff` returns at least this long before its time is up. A short call leaves a twentieth of its time. */
 const answeringMsMax = 100
 const earlyShare = 0.1
 /** A timer may fire a little before its time. */
 const timerSlackMs = 5
-/** Needs are rounded up to these times, so that an offer can list their routes. */
+/** The time that a run needs is rounded up to one of these, so that there are few enough routes for a claim to list. */
 const roundedNeedsMs = [...Array.from({ length: 20 }, (_, power) => 2 ** (power + 7)), Infinity]
-/** A call ends once it has left so many runs to the next, or it would claim and return a whole backlog. */
+/** A call ends once it has deferred this many runs. Otherwise it would claim and give back a whole backlog. */
 const deferredMax = 256
 const needPrefix = 'needs '
-/** The route of a run that has not fitted a whole call. A priority counts only within a queue, and queues take turns. */
+/**
+ * The route of a run that was too long for a whole call, and now goes after all other work. A low priority alone would
+ * not do that, since priorities count only within a queue.
+ */
 export const lastTurnRoute = 'last turn'
 
 export class ShortLife {
@@ -51,7 +61,10 @@ export class ShortLife {
     this.answerAtMs = Math.min(this.answerAtMs, endMs - Math.min(answeringMsMax, forMs / 20))
   }
 
-  /** No call can give a run the time that it needs itself to offer the code, so that does not count. */
+  /**
+   * Call this when the worker first asks for runs. The early period counts from then, since every call needs some time
+   * to get ready.
+   */
   onFirstOffer(): void {
     this.#readyAtMs = this.#clock.now()
   }

@@ -1,6 +1,9 @@
 /**
- * The states of a run, and the transitions between them. Only this file builds a state, and each state is built for one
- * named transition. `writeOf` checks at every write that this transition may leave the state that it replaces.
+ * The state machine of a run. A run is `ready` for a worker, `running` on one, `waiting` for a time, a message or a
+ * child, or `stopped` because it cannot continue without help. It ends as `done`, `failed` or `cancelled`.
+ *
+ * Code that changes a run's state builds the new one with `enter`, and names the transition that it means. At every
+ * write, `writeOf` in `run-transactions.ts` checks against the table that this transition may leave the previous state.
  *
  * The diagram in the README is generated from the table (`transitions.test.ts`).
  */
@@ -11,7 +14,10 @@ import type { EndedState, StoredState } from './rows.ts'
 
 export const transitions = {
   start: { from: ['new'], to: ['ready', 'waiting', 'running'] },
-  /** A fork holds its key while it copies its records. A run that a sealed run starts never begins. */
+  /**
+   * A run is stored as cancelled from the start: a fork while its records are copied, or a child whose parent was
+   * cancelled with its descendants (`seals.ts`).
+   */
   reserve: { from: ['new'], to: ['cancelled'] },
   /** An owner claims its own run again to change the details of the state. */
   claim: { from: ['ready', 'waiting', 'running'], to: ['running'] },
@@ -25,7 +31,10 @@ export const transitions = {
   resume: { from: ['waiting', 'stopped'], to: ['ready'] },
   /** The run must be claimed again: to clean up, for a new parent, or after its row was restored. */
   requeue: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['ready'] },
-  /** A cancellation or a deadline ends the run without its code. One that only repeats undos may have been done. */
+  /**
+   * A cancellation or a deadline ends the run without calling its code. A run that was only repeating its undos gets
+   * its former outcome back, which may be `done`.
+   */
   abort: { from: ['ready', 'waiting', 'running', 'stopped'], to: ['done', 'failed', 'cancelled'] },
   retry: { from: ['waiting', 'stopped', 'failed', 'cancelled'], to: ['ready'] },
   /** An operator repeats the undos that a run owes, or a retry has newer code judge the run again. */

@@ -1,9 +1,15 @@
 /**
- * Takes a claimed job out of its queue although its worker does not answer.
+ * Removes a job from its queue when a worker has just claimed it and does not answer. `queue.empty` and `queue.remove`
+ * need this (`fresh-claims.ts`).
  *
- * Only that worker knows whether the job has begun, and one that has must go on. So the job gets a mark. An owner that finds the
- * mark before it begins the job cancels it, and so does the member that releases the runs of a lost worker. The mark names one
- * attempt, and is void after that. An owner that has begun the job deletes the mark when it answers.
+ * They apply only to jobs that have not begun, and only that worker knows whether this one has. So the job gets a mark,
+ * a *withdrawal*, and the decision is made later:
+ *
+ * - A worker that finds the mark before it begins the job cancels the job.
+ * - A worker that has already begun the job deletes the mark, and continues.
+ * - If the worker has died, the member that recovers its runs cancels the job.
+ *
+ * The mark names one attempt of the job, and has no effect on later ones.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import type { Engine } from '../../../platform/engine.ts'

@@ -1,8 +1,15 @@
 /**
- * Stores messages in the inbox of a run. The run has these parts for them:
+ * Stores a message for a run, as `run.send()` does. The message goes into the run's *inbox*, where it stays until the
+ * function takes it with `step.receive`. The same transaction wakes the run if it is waiting for that message, or
+ * notifies its worker if it is running.
+ *
+ * Beside the inbox, the run has these stored parts for its messages. The second is called the message's *receipt*.
  *
  *     sent/           how many messages the run was sent; their numbers order them, whatever the clocks say
  *     sent/MESSAGE    the message with this key was stored, so that a repeated write adds no second one (`spare-messages.ts`)
+ *
+ * A message for a run that is being cancelled is *held*, unless the cleanup is waiting for it. The sender keeps trying
+ * for a few seconds, so that the message is not lost in a run that is about to end. After that, it is stored anyway.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Condition, Engine, TransactionResult } from '../../../platform/engine.ts'
@@ -38,7 +45,7 @@ import { type EndedState, existingRow, hasEnded, type InboxItem, type StoredRun 
 import { type LaterMessages, sharingMessages } from './later-messages.ts'
 import { joinEarlierMessage, type Message } from './spare-messages.ts'
 
-/** Every execution loads the whole inbox. */
+/** The inbox is limited, because every execution loads all of it. */
 export const unreadMessagesMax = 1_000
 const unreadFileBytesMax = 2 * contentBytesMax
 const heldMsMax = 5_000
@@ -177,7 +184,8 @@ export async function storeMessage(
       found.find((part) => part.name === name),
     )
     if (receipt !== undefined && (await joinEarlierMessage(parts, run, message, progress))) return
-    // The receipt comes first: a message without a key of its own has been passed on with another key.
+    // The run has moved to another key. Its own receipt is checked first, above, because a message without a sender's
+    // key was passed on under a new key, and the successor would not recognise a repeat.
     if ('successor' in run.row.state && admit === undefined)
       return await storeMessage(parts, run.row.state.successor.key, message, progress, { heldUntilMs })
     const sent = sentCountIn(key, counter)
@@ -194,7 +202,7 @@ export async function storeMessage(
       if (await joinEarlierMessage(parts, run, message, progress)) return
       throw refusal
     }
-    // A later message that might be repeated, held or refused is left for its own turn.
+    // Later messages share this commit, up to the first that might be a duplicate, or be held or refused.
     const room = isCancelling ? 0 : unreadMessagesMax - (sent + 1 - run.row.received)
     const firstLeft = laterReceipts.findIndex((each, at) => each !== undefined || at >= room)
     const shared = firstLeft === -1 ? candidates : candidates.slice(0, firstLeft)
@@ -209,7 +217,8 @@ export async function storeMessage(
         also as RunChange,
       )
     const write = async (claim?: ClaimRun): Promise<TransactionResult> => await progress.transact(await changeOf(claim))
-    // A claim brings its owner only the item that wakes the run.
+    // A run that is claimed in this commit is given only the one message that wakes it. So a commit of several messages
+    // claims nothing.
     const isStored =
       later !== undefined && shared.length > 0
         ? await later.commit(await changeOf(), shared.length)

@@ -1,6 +1,9 @@
 /**
- * The messages to one run are stored in order, so each waits for the one before it. Those that wait already join its commit,
- * and a burst takes few commits. Each still has its own receipt, time limit and answer.
+ * Batches the messages that are sent to one run in quick succession. They must be stored in order, so each waits for
+ * the one before it, and a burst would take one commit for each. Instead, the messages that are already waiting join
+ * the commit of the first (`inbox-messages.ts`).
+ *
+ * Each message still has its own deduplication, time limit and answer to its sender.
  */
 import type { WriteGuard } from '../../../core/store/engine-request.ts'
 import { inlineBytesMax } from '../../../core/contents/interface.ts'
@@ -29,7 +32,10 @@ export interface SendTurn {
   isStored?: boolean
 }
 
-/** The later messages that fit into the commit of `first`, whatever the state of the run. None of them needs a file. */
+/**
+ * The later messages that fit into the commit of `first`, whatever the state of the run. All are small enough to be
+ * stored inline.
+ */
 export function sharingMessages(first: Message, later: LaterMessages | undefined): Message[] {
   const sharing: Message[] = []
   let sizeBytes = first.bytes.length
@@ -42,7 +48,10 @@ export function sharingMessages(first: Message, later: LaterMessages | undefined
   return sharing
 }
 
-/** The messages that wait behind a turn now. One that comes later may have to follow a staged write that this turn need not. */
+/**
+ * The messages that are waiting behind this write now. Messages that arrive later are left out, since they may have to
+ * follow a write from a program's transaction that this one need not wait for.
+ */
 export function messagesBehind(turn: SendTurn, guard: WriteGuard): LaterMessages {
   const behind: { readonly turn: SendTurn; readonly message: Message; readonly guard: WriteGuard }[] = []
   for (let next = turn.next; next?.message && next.guard && behind.length < laterMessagesMax; next = next.next)

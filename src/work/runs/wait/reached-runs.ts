@@ -1,4 +1,11 @@
-/** Walks from runs down to those that they may be waiting for. It follows journals and stored links, and never keys. */
+/**
+ * Finds the unfinished descendants of some runs, which are the runs that those may be waiting for. A worker that is
+ * shutting down uses it to finish what its callers await (`../claim/claim-pause.ts`), and `../claim/slot-lending.ts` to
+ * find the children that need an ancestor's slot.
+ *
+ * It follows the children that each run's journal names, and checks their links to the parent. It never infers a
+ * relation from the form of a key, since callers can choose keys freely.
+ */
 import { chunksOf } from '../../../base/chunks.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import type { RunEntry } from '../../../platform/run-store.ts'

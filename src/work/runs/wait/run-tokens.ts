@@ -1,10 +1,13 @@
 /**
- * The tokens of a run (`../../replay/values/token-text.ts`). An answer is a message, stored together with the mark that uses the token up.
- *
- * Only the run has the schema, and it opens the token again if it refuses the answer. So another answer waits briefly for that
- * verdict. If there is none, it is stored as a spare, since its sender may never come again.
+ * Implements `runs.completeToken`, with which a webhook answers a waiting run. A *token* is a secret that the run has
+ * created with `step.createToken()`, and that can be used once (`../../replay/values/token-text.ts`). The answer is
+ * stored as a message to the run, in the same transaction that marks the token as used. The token's state is here:
  *
  *     journal/token-ID    a part of the run, written with the record of the step that has created the token
+ *
+ * Only the run has the schema for the answer. If it refuses the answer, it opens the token again. So a second,
+ * different answer waits briefly for that check. If the check does not come in time, the answer is stored as a *spare*,
+ * since its sender may never try again. It counts only if the first is refused.
  */
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
 import { sleep } from '../../../kernel/sleep.ts'

@@ -1,9 +1,11 @@
 /**
- * Of the messages with one key, the first that the run's schema accepts counts. Only the run has that schema.
+ * Deduplicates the messages that are sent to a run under the same key, without letting an invalid one shut out a valid
+ * one. Of the messages with one key, the first that the run's schema accepts counts. But only the run has that schema,
+ * so a sender cannot know whether an earlier message will be accepted.
  *
- * So while the first is unread, a message with another value is stored as a *spare*, in the same part of the inbox. If the run
- * accepts the first, its spares are removed with it. Before the owner records a refusal, it passes the key to the oldest
- * spare, or frees the key if there is none.
+ * So while the first message is unread, one with the same key and another value is stored beside it, as a *spare*. If
+ * the run accepts the first, the spares are removed with it. If the run refuses it, the worker puts the oldest spare in
+ * its place before recording the refusal, or frees the key if there is no spare.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError } from '../../../base/cardumen-error.ts'
@@ -69,7 +71,8 @@ export async function joinEarlierMessage(
       continue
     }
     const { part, item } = first
-    // A spare outlives this part if it takes the place of the first, so the run holds its value.
+    // A spare that replaces the first message outlives this inbox item. So its large value is referenced by the run,
+    // and not by the item.
     const holder = rowNameOf(key)
     const value = await contents.store(message.bytes, holder, undefined, row.tags)
     const { name, startsRun } = message

@@ -1,8 +1,10 @@
 /**
- * Finds the run that holds up a parent: a child that it awaits, at any depth, and that has a problem.
+ * Explains why a waiting run makes no progress, when the cause is another run. It searches the children that the run
+ * awaits, at any depth, for one that has a problem, such as having stopped. Listings and descriptions of runs show the
+ * result.
  *
- * Nothing about this is stored in the parent. So it cannot be out of date, and it covers problems that no row records, such
- * as missing code. The parent continues like any other when the outcome of its child arrives.
+ * This is computed on demand, and nothing about it is stored in the parent. So it cannot be out of date, and it covers
+ * problems that no row records, such as missing code. The parent continues as usual when its child's outcome arrives.
  */
 import type { Engine } from '../../../platform/engine.ts'
 import { rowNameOf } from '../../../platform/run-store.ts'
