@@ -1,4 +1,10 @@
-/** Starts the functions of a work. Nothing is needed of it but its name. */
+/**
+ * The client that `system.open(work)` returns, and the first stop of a new job.
+ *
+ * A *work* is a named set of durable functions. For each function, the client offers `start`, `startMany`, `with` and a
+ * plain call that waits for the result. These only store a run, which some worker executes later. So the caller needs
+ * the work's name, but not its code.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { functionUnknown } from '../../base/module-errors.ts'
 import { functionsByName, unlessPrinted } from '../../base/logged.ts'
@@ -31,12 +37,12 @@ export function workClient(runs: Starter, work: Work): object {
   })
 }
 
-/** A `WorkFunction`. */
+/** Builds the `WorkFunction` for one function and one set of options. */
 export function startableOf(runs: Starter, target: RemoteTarget): unknown {
   const { url, functionName, options, defaults, middleware, schema } = target
   const start = (...args: unknown[]): ReturnType<Starter['start']> => runs.start(target, args)
   const call = async (...args: unknown[]): Promise<unknown> => {
-    // It would wait for a commit that waits for it.
+    // The call would wait for the transaction to commit, while the transaction waits for the call.
     if ((options as StartOptions).transaction !== undefined)
       throw new CardumenError(
         'option-invalid',

@@ -1,4 +1,9 @@
-/** Checks the option `defaults` of a work, and works out what holds for each function. */
+/**
+ * The option `defaults` of `defineWork`, which gives functions their queue, attempts, time limits and the like.
+ *
+ * When the work is defined, this file checks the option, and merges the settings for the whole work with those for each
+ * function. `../model/run-defaults.ts` later applies the result to each start.
+ */
 import { type CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import type { Refusal } from '../../base/option-checks.ts'
 import { type Duration, millisecondsOf } from '../../base/temporal.ts'
@@ -78,7 +83,7 @@ export function defaultsByFunction(
     throw invalid('fromArguments', 'given for the whole work', 'given for one of its "functions"')
   const own = new Map(Object.entries(functions))
   const handlers = handlersIn(declared, names, invalid)
-  // A handler would miss the work's deadline for the same reason as the run that it handles.
+  // A failure handler does not inherit the work's deadline, which it would miss for the same reason as the failed run.
   const { onFailure: _onFailure, deadlineMs: _deadlineMs, ...ofHandlers } = shared
   const byName = new Map(
     names.map((name) => [

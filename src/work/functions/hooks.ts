@@ -1,4 +1,10 @@
-/** Calls `onFailed` and `onUndoOwed` in the context that the run's wrapper gives, and reports what they throw. */
+/**
+ * Calls the hooks `onFailed` and `onUndoOwed`, which a program passes to `system.serve` to hear of runs that went
+ * wrong.
+ *
+ * A work's middleware may set an asynchronous context around each execution, such as a tenant or a logger. The hooks
+ * are called in that context too. What they throw is reported, and does not affect the run.
+ */
 import { settlesWithin } from '../../kernel/sleep.ts'
 import type { Clock } from '../../platform/clock.ts'
 import type { LocalWork } from '../runs/client.ts'
@@ -30,7 +36,10 @@ export function hooksIn(parts: HookParts, context: Context): Hooks {
   }
 }
 
-/** For a run that has ended without an execution here. If the middleware fails or hangs, the report is still made. */
+/**
+ * The context for a run that has ended without being executed here. The middleware is called just for the hook, which
+ * still runs if the middleware fails or hangs.
+ */
 export function newContext(parts: HookParts): Context {
   const { middleware, clock, asJob } = parts
   if (middleware?.execution === undefined) return asJob
@@ -44,7 +53,10 @@ export function newContext(parts: HookParts): Context {
   }
 }
 
-/** The context of the caller. This layer has no `AsyncResource`, but an async function keeps its context too. */
+/**
+ * Captures the caller's asynchronous context. This layer cannot use Node's `AsyncResource`, but an async function keeps
+ * its context too, so a loop that starts here makes the later calls.
+ */
 export function currentContext(): Context {
   const waiting: (() => void)[] = []
   let arrival = Promise.withResolvers<void>()

@@ -1,4 +1,7 @@
-/** How much each work has to do now, for an autoscaler. The SQL view `work_demand` counts the same things. */
+/**
+ * Counts the runs that each work could execute now, so that an autoscaler can decide how many workers it needs. A
+ * *work* is a named set of durable functions. The SQL view `work_demand` counts the same things.
+ */
 import { entriesBelow } from '../../kernel/engine-rows.ts'
 import type { Member } from '../../kernel/member.ts'
 import type { Engine } from '../../platform/engine.ts'
@@ -14,11 +17,14 @@ const countedDeadlinesMax = 100
 
 export interface Demand {
   readonly work: string
-  /** The runs that could begin now, the due schedules, the runs that are past their deadlines, and the staged writes that are not held up. */
+  /**
+   * The sum of the runs that could begin now, the due schedules, the runs that are past their deadlines, and the writes
+   * from programs' own transactions that are ready to be applied.
+   */
   readonly due: number
   /** Includes the runs of workers that have died. */
   readonly running: number
-  /** Since when the oldest is due. Infinity if none is, or only staged writes. */
+  /** When the oldest of those became due. Infinity if nothing is due, or only such writes are. */
   readonly sinceMs: number
 }
 

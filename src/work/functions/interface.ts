@@ -1,7 +1,11 @@
 /**
- * Work: durable functions that are known by a name instead of a file, and run on the thread that serves them.
+ * `defineWork`, with which a program declares its jobs and workflows, and the types of their clients and servers.
  *
- * To the rest of the system a work is a module whose identifier is `work:NAME`, so its runs have the same rows.
+ * A *work* is a named set of durable functions. `system.open(work)` starts runs of them, and `system.serve(work)`
+ * executes those runs on the thread that calls it.
+ *
+ * The other way to provide durable functions is a module, which is known by its file. The rest of the system treats a
+ * work as a module whose identifier is `work:NAME`, so the runs of both are stored alike.
  */
 import type { IfUnstorable } from '../../base/codec/storable.ts'
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
@@ -52,7 +56,7 @@ export type Work<Functions = unknown> = {
 /** The arguments of `defineWork`. */
 export interface WorkDefinition extends WorkOptions {
   readonly name: string
-  /** Undefined if the work is only named here. */
+  /** Undefined in a process that only starts runs, and so has defined the work without its functions. */
   readonly functions: object | undefined
 }
 
@@ -144,8 +148,8 @@ export interface ServeWorkOptions {
    */
   readonly onFailed?: ((error: CardumenError, run: FailedRun) => unknown) | undefined
   /**
-   * Called in one worker with the undos that a run has come to owe, whatever its outcome. A crash can lose the call, but
-   * `runs.list({ owesUndos: true })` still finds the run.
+   * Called in one worker when a run has undos that should have run but have not succeeded, whatever its outcome. A
+   * crash can lose the call, but `runs.list({ owesUndos: true })` still finds the run.
    */
   readonly onUndoOwed?: ((undos: readonly OwedUndo[], run: WorkRun) => unknown) | undefined
 }
@@ -184,13 +188,13 @@ export interface AbortedStep {
   readonly step: string | undefined
 }
 
-/** This member's share in executing a work. */
+/** What `system.serve` returns for a work. This member executes the work's runs until it is closed. */
 export interface ServedWork extends AsyncDisposable {
   /** Undefined if none was set. */
   readonly concurrency: number | undefined
   /** Takes no more runs, and hands the others over when their steps have ended, or after `timeoutMs`: 10,000 by default. */
   close(options?: CloseOptions): Promise<void>
-  /** Changes the option `concurrency`. Runs that are executing continue, and no other begins until there is room. */
+  /** Changes the option `concurrency`. Runs that are executing continue, and no other begins until a slot is free. */
   setConcurrency(concurrency: number): Promise<void>
 }
 

@@ -1,4 +1,10 @@
-/** Serves a work: checks the options, and offers its executor to the member's worker until it is closed. */
+/**
+ * `system.serve(work)`, which makes this process a worker for the functions of one `defineWork`.
+ *
+ * `serveWork` checks the options and registers the work with the member, which then claims its runs from the queues.
+ * The member hands each claimed run to the `WorkExecutor`. That calls the run's function on this thread, under a
+ * replayer (`../replay/`), and passes the new journal entries and the end back to the member, which commits them.
+ */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { evictOldest } from '../../base/bounded-map.ts'
 import { invalidOption } from '../../base/cardumen-error.ts'
@@ -56,9 +62,9 @@ export interface WorkParts extends Pick<Declaration, 'root'> {
   /** Calls `work` as this job, outside of the request or step that happens to be under way. */
   readonly runAsJob: (job: RunningJob, work: () => void) => void
   readonly release: string | undefined
-  /** Identifies this serving. It stays the same when the system joins again. */
+  /** Identifies this call of `serve`. It stays the same when the system joins again. */
   readonly serving: string
-  /** Has each aborted step until its body ends. */
+  /** The steps that were aborted, and whose bodies are still running. */
   readonly abortedSteps: Set<AbortedStep>
   onServing?(closed: Signal): void
   onHookFailed(hook: string, module: string, key: string, error: unknown): void
@@ -150,7 +156,10 @@ export async function serveWork(parts: WorkParts, work: Work, options: ServeWork
   return served
 }
 
-/** A declaration that cannot be stored names no function, so that the first claim of each run adds the defaults. */
+/**
+ * What is stored about the work for callers that lack its code. If the functions' defaults cannot be encoded or are too
+ * large, none are listed. The worker that first claims a run then applies them.
+ */
 function declarationOf(
   module: string,
   functions: Declaration['functions'],
@@ -176,7 +185,10 @@ function storedFormOf(run: RunDeclaration): RunDeclaration {
   return hasSeveralPaths(run.fromArguments ?? {}) ? { ...run, hasSeveralPaths: true } : run
 }
 
-/** The hooks run in the context of the wrapper once it has called the function, and until then in an empty one. */
+/**
+ * Gives one execution its own hooks. They run in the middleware's context once it has called the function, and before
+ * that in an empty one.
+ */
 function withOwnHooks(local: LocalWork, executor: WorkExecutor, parts: HookParts): LocalWork {
   let context: Context = parts.asJob
   const onEntered = (): void => {
@@ -195,14 +207,14 @@ interface Job {
   readonly running: RunningJob
   replayer: Executing | undefined
   isWaiting: boolean
-  /** Takes the job off the executor's roster. Undefined once it has been called. */
+  /** Removes the job from the executor's set of jobs. Undefined once it has been called. */
   leave: (() => void) | undefined
   readonly onEntered: (() => void) | undefined
 }
 
 /**
- * Executes the runs of one work on this thread. It takes the part of the job pool and of a job's thread, so the owner
- * of a run and its replayer are the same as for a module.
+ * Executes the runs of one work on this thread. It does what the pool and its threads do for a module, so the same code
+ * can own and replay the runs of both.
  */
 export class WorkExecutor {
   readonly module: string
@@ -270,7 +282,7 @@ export class WorkExecutor {
       tell: (message) => job.replayer?.onMessage(message),
       abandon: () => this.#abandon(job),
       withdraw: () => job.isWaiting && this.#remove(job),
-      // This thread is not stuck if it runs timers.
+      // The job runs on this thread. If the timer that reports it could fire, the thread is not stuck.
       onStuck: () => undefined,
     }
   }

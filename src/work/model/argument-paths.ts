@@ -1,6 +1,7 @@
 /**
- * The option `fromArguments`: patterns such as "order-{0.id}", which take a run's group, key or tags from its arguments.
- * They are data, so that a caller without the code can apply them.
+ * The option `fromArguments`, with which a function derives the key, group or tags of each run from the run's
+ * arguments. It is applied when the run is started. Its values are patterns such as "order-{0.id}" and not callbacks,
+ * so that a caller who does not have the function's code can apply them too.
  *
  * The text between two paths has a *separator*, which is percent-encoded in the value before it, as is "%". So a filled
  * pattern can be read in only one way. The last value is never encoded. Keys are stored, so this must never change.
@@ -12,7 +13,7 @@ import { checkOptions, tagsMax } from './job-options.ts'
 const pathSyntax = /\{(\d+(?:\.[^{}.]+)*)\}/
 const separatorSyntax = /[^\p{L}\p{N}%]/u
 
-/** A path, and the text after it. */
+/** One `{path}` of a pattern, and the literal text that follows it. */
 interface Placeholder {
   readonly path: string
   readonly after: string
@@ -69,7 +70,10 @@ export function checkPatterns(declared: unknown, hasQueue: boolean, invalid: Ref
   for (const tag of tags) partsOf('tags', tag, invalid)
 }
 
-/** The error does not quote the value, which may be private. @throws CardumenError `option-invalid`. */
+/**
+ * Replaces each path in the pattern by that argument. An error does not quote the value, which may be private.
+ * @throws CardumenError `option-invalid`.
+ */
 export function filledPattern(option: keyof FromArguments, pattern: string, args: unknown, invalid: Refusal): string {
   const { before, placeholders } = partsOf(option, pattern, invalid)
   let filled = before

@@ -1,13 +1,16 @@
 /**
- * The messages of an execution. It is a job whose arguments are a `RunHistory` and whose result is a `ReplayEnd`.
+ * The messages between the worker that owns a run and the thread that executes the run's function.
  *
- *     member                          thread
- *        <--------- begun -----------    the job can no longer move to another thread
- *        <--------- entries ---------    a step has ended
- *        ---------- recorded ------->    the next step's body may begin
+ * An *execution* is one period in which that function runs, until it ends or only waits. The owner sends it to a thread
+ * as a job whose arguments are a `RunHistory` and whose result is a `ReplayEnd`. In between, these are the usual
+ * messages:
  *
- * A thread in an endless loop runs no timers, so the member watches too: `timing` and `attempting` must be followed by
- * `timed`, and `cancel` by `cancelling`.
+ * - `begun`, from the thread: the function is being called, so the job can no longer move to another thread.
+ * - `entries`, from the thread: new entries for the run's journal, for example because a step has ended.
+ * - `recorded`, from the owner: those entries are committed, so the next step may begin.
+ *
+ * A thread in an endless loop runs no timers, so the owner watches the time limits too. It expects `timed` after
+ * `timing` and `attempting`, and `cancelling` after `cancel`.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode, encodeOwn } from '../../base/codec/codec.ts'
@@ -36,7 +39,7 @@ export type ToReplayer =
   | { readonly kind: 'cancel'; readonly reason: CancelReason }
   | { readonly kind: 'time left'; readonly timeLeft: TimeLeft }
 
-/** An attempt with a time limit is about to begin. */
+/** Says that an attempt of a step with a time limit is about to begin. */
 export interface Timing {
   readonly kind: 'timing'
   readonly id: string
@@ -48,7 +51,7 @@ export interface Timing {
 }
 
 export type FromReplayer =
-  /** `once`: the function has reached a `once` step on a shared thread. `caught up` answers `catch up`. */
+  /** `once`: the function has reached a step with that option on a shared thread. `caught up` answers `catch up`. */
   | { readonly kind: 'begun' | 'claim' | 'cancelling' | 'once' | 'gone on' | 'caught up' | 'shielded' }
   | { readonly kind: 'parked'; readonly wait: Suspension }
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
@@ -65,7 +68,9 @@ export type FromReplayer =
 /** The id in the `timed` that follows `attempting`. No step has it. */
 export const attemptTimerId = 'attempt'
 
-/** Every execution sends `begun`, and gets `recorded` for each step. These are a single byte, which is made once. */
+/**
+ * Every execution sends `begun`, and gets `recorded` for each step. So each of these is encoded once, as a single byte.
+ */
 const frequent = [{ kind: 'begun' }, { kind: 'recorded' }] as const
 const frequentBytes = new Map<string, Uint8Array>(frequent.map(({ kind }, index) => [kind, Uint8Array.of(index)]))
 
@@ -79,7 +84,10 @@ export function decodeMessage(bytes: Uint8Array): unknown {
 
 const nothing: readonly never[] = []
 
-/** The history goes by position, and a new job leaves out most of it: its fields would cost more than a short job. */
+/**
+ * Encodes the request for an execution. The history is a list of values without trailing `undefined`s, because encoding
+ * the names of its fields would take longer than a short job does.
+ */
 export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undefined, isShared: boolean): Uint8Array {
   const { moduleUrl, functionName, terms, traceContext, journal, inbox } = run
   const flags =
@@ -164,7 +172,10 @@ export function replayEndOf(sent: ReplayEnd | Uint8Array): ReplayEnd {
   return sent instanceof Uint8Array ? { kind: 'done', entries: nothing, value: sent } : sent
 }
 
-/** @param limit - the one that the run has exceeded, if that is not its deadline. */
+/**
+ * The error for a run that is cancelled or has timed out.
+ * @param limit - the time limit that the attempt has exceeded. Unset if the run has missed its deadline.
+ */
 export function cancellationOf(
   key: string,
   reason: CancelReason,
@@ -189,7 +200,10 @@ export function outcomeOfCancellation(
   return { kind: reason === 'cancelled' ? 'cancelled' : 'failed', entries: [], value }
 }
 
-/** The end of an attempt that was cut off without a cleanup, so that another can continue on its records. */
+/**
+ * The end of an attempt that has timed out. It does not clean up, so that the next attempt can continue from its
+ * records.
+ */
 export function outcomeOfTimeout(key: string, limit: AttemptLimit, remark?: string): Outcome {
   return { ...outcomeOfCancellation(key, 'timed-out', remark, limit), mayRepeat: true, isCutOff: true }
 }

@@ -1,8 +1,10 @@
 /**
- * The version of a module that calls must run: the caller's own copy, at the time of a call or at the start of a map.
+ * Makes sure that a remote call runs the same version of a module as its caller has. That is the caller's own copy of
+ * the files at the time of the call, or at the start of a `map`.
  *
- * Each job carries one digest of it. A thread that has something else answers with what it found, and this side names
- * the file. Single calls on one machine expect nothing, since caller and server read the same disk.
+ * Each job carries *terms*: a short text with one digest of the module and its imports. A thread that has other code
+ * answers with the digests of its files, and the caller then finds the file that differs. A single call on one machine
+ * expects no version, since caller and server read the same disk.
  */
 import { CardumenError, type Executed } from '../../base/cardumen-error.ts'
 import {
@@ -63,8 +65,10 @@ export class ExpectedVersion {
   }
 
   /**
-   * Returns the first file that differs. Later terms contain the computed files that a thread needs to have confirmed,
-   * and those that have differed.
+   * Compares the code that a thread has found with the caller's, and returns the first file that differs.
+   *
+   * A *computed* file is one whose name the module computes when it imports it. Later terms list those that a thread
+   * needs to have confirmed, and those that have differed.
    */
   compare({ files, computed = {} }: FoundCode, executed: Executed): Difference | undefined {
     if (executed === 'no') this.terms()

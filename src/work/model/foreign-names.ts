@@ -1,8 +1,9 @@
 /**
- * The names that newcomers bring from Temporal, Inngest and DBOS, each with the form that Cardumen has for it.
+ * Helps people who come from Temporal, Inngest or DBOS and try the names that they know, such as `step.waitForEvent`.
+ * None of those names works here, but each gives an error that says what to write instead.
  *
- * None of them works. One table gives the compiler's message, through `Foreign`, and the refusal in plain JavaScript. Each
- * name is deprecated, so that an editor strikes it through among its suggestions.
+ * One table provides both the compiler's message, through the type `Foreign`, and the error at run time for plain
+ * JavaScript. Each name is marked as deprecated, so that an editor strikes it through among its suggestions.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 
@@ -18,7 +19,7 @@ export type Foreign<Place extends keyof typeof foreignForms> = {
   readonly [Name in keyof (typeof foreignForms)[Place]]?: UseInstead<(typeof foreignForms)[Place][Name] & string>
 }
 
-/** The methods of `step`, a run and a system, and then options. Those of a work are also guessed in its `defaults`. */
+/** The methods of `step`, of a run and of a system, and then options. `workOptions` also covers a work's `defaults`. */
 export const foreignForms = {
   step: {
     /** @deprecated */ waitForEvent: 'step.receive(name, schema, { timeoutMs })',
@@ -139,7 +140,10 @@ export function refusingMethods(owner: 'step' | 'run' | 'system'): PropertyDescr
   return Object.fromEntries(methods)
 }
 
-/** `step.run` must stay plain data, which a run can return or log. So it is the runtime that refuses to call it, in its own words. */
+/**
+ * Adds advice to the error for a call of `step.run(…)`. That property must stay plain data, which a run can return or
+ * log, so it cannot be a method that throws our own error.
+ */
 export function withStepRunAdvice(explanation: string): string {
   return explanation.endsWith('step.run is not a function') ? `${explanation}. ${stepRunAdvice}` : explanation
 }

@@ -1,4 +1,9 @@
-/** Checks the options of a job, whether a program or a step starts it. Steps share its attempts and backoff. */
+/**
+ * The options that say how a job is queued and retried, such as its priority, delay and attempts.
+ *
+ * They are checked here when a program or a step starts the job, and turned into the `JobSettings` that are stored with
+ * it. Steps use the same code for their own attempts and backoff.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { quoted } from '../../base/excerpt.ts'
 import { crc32 } from '../../base/crc32.ts'
@@ -103,9 +108,11 @@ export interface JobSettings<Queue = string> {
   readonly tags?: readonly string[] | undefined
   /** The encoded value for the middleware of the run and its children. Empty for a child that must not inherit one. */
   readonly carried?: Uint8Array | undefined
-  /** Set if the defaults of the function have yet to be applied. These options override them. */
+  /**
+   * Set while the function's defaults have not been applied yet. It names the options that the caller gave, which win.
+   */
   readonly given?: readonly string[] | undefined
-  /** Set beside `given`, if the caller has chosen a group or a priority, and has left the queue to the defaults. */
+  /** Set together with `given`, if the caller has chosen a group or a priority but has left the queue to the defaults. */
   readonly place?: { readonly group: string; readonly priority: StoredPriority } | undefined
 }
 
@@ -121,7 +128,11 @@ export function carrying<Queue>(settings: JobSettings<Queue>, value: unknown, in
   return { ...settings, carried }
 }
 
-/** @param isOpen - defaults may still add the options that others need. */
+/**
+ * Checks the options, and returns their stored form.
+ * @param isOpen - the function's defaults are not known yet. They may still supply the `queue` or `attempts` that other
+ * options need.
+ */
 export function jobSettingsOf<Queue>(
   options: JobOptions & { readonly queue?: Queue | undefined },
   invalid: Refusal,
@@ -191,7 +202,7 @@ export function retriesOf(options: JobOptions, invalid: Refusal): Retries {
   return jitter === 0 ? retries : { ...retries, jitter }
 }
 
-/** The option from which `retriesOf` makes these pauses, without a new warning. */
+/** The reverse of `retriesOf`: a `backoff` option that gives these pauses, and causes no new warning. */
 export function backoffOf({ initialMs, factor, maxMs, jitter = 0 }: Retries): Backoff {
   return { initialMs, maxMs, jitter, ...(factor !== factorDefault && { factor }) }
 }
@@ -216,7 +227,7 @@ export function timeOf(option: string, value: unknown, invalid: Refusal): number
   return atMs
 }
 
-/** Node runs TypeScript unchecked, and a misspelt option would show only at the first failure. */
+/** Refuses unknown options. Node does not check types, and a misspelt option might show only at the first failure. */
 export function checkOptions(
   options: object,
   known: readonly string[],
@@ -232,7 +243,7 @@ export function checkOptions(
   throw guess === undefined ? error : new CardumenError(error.code, `${error.message} ${guess}`)
 }
 
-/** Returns its milliseconds. */
+/** Checks a duration, and returns it in milliseconds. */
 export function checkDelay(option: string, value: Duration, invalid: Refusal): number {
   return checkNumber(option, millisecondsOf(option, value, invalid), { kind: 'duration', most: durationMsMax }, invalid)
 }

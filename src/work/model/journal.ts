@@ -1,11 +1,14 @@
 /**
- * The journal of a durable run, and what a run's owner exchanges with the thread that executes it.
+ * The format of a run's journal, and of what the run's owner exchanges with the thread that executes it.
  *
- * An execution replays the journal, continues the function, and ends when the function does or when it only waits. The
- * journal only grows, and every prefix of it is valid, so an owner may commit a batch of entries in several
- * transactions. Entries are stored: fields may be added, never renamed. Times are wall-clock milliseconds.
+ * A *run* is a job or a workflow. Its *journal* lists what has happened to its steps, like a workflow's history in
+ * Temporal. Its *owner* is the worker that has claimed it. In an *execution*, a thread calls the run's function, gives
+ * it the recorded outcomes of its steps, and then lets it continue until it ends or only waits. The thread sends each
+ * new entry to the owner, which commits it.
  *
- * Every `value` is encoded, and the owner does not decode it. Where something failed, it is an encoded Error.
+ * The journal only grows, and every prefix of it is valid, so an owner may commit a batch of entries in several
+ * transactions. Entries are stored, so fields may be added but never renamed. Times are wall-clock milliseconds. Every
+ * `value` is encoded, and the owner does not decode it. Where something failed, it is an encoded Error.
  */
 import type { FoundCode } from '../../platform/project.ts'
 import type { EarlierEvents, OutputItem } from '../../platform/run-output.ts'
@@ -33,7 +36,10 @@ export interface StepIdentity {
   readonly repeats?: number
 }
 
-/** Where the function asked for a step. Older entries have none of this. */
+/**
+ * Where in its course the function asked for a step. A replay compares this to find changed code. Unset in older
+ * entries.
+ */
 export interface StepLocation {
   /** The id of the last outcome that the function had received. Empty at the function's start. */
   readonly after?: string
@@ -55,27 +61,31 @@ export interface StepLocation {
   readonly hasUndo?: true
   /** It was asked for inside `step.cleanup`. */
   readonly isCleanup?: true
-  /** This cleanup has ended while an earlier step was still under way, as after a failed `Promise.all`. That step may never get an entry. */
+  /**
+   * This cleanup ended while an earlier step was still running, as after a failed `Promise.all`. That step may never
+   * get an entry.
+   */
   readonly overtakes?: true
 }
 
 /**
- * What has become of a step's undo.
+ * What has become of a step's *undo*, the callback that reverses the step if its run fails or is cancelled.
  * - `begun`: the step's body is about to run.
- * - `doubtful`: it has no undo, and an attempt without a result may have taken effect.
- * - `overdue`: its aborted body has outlived the grace, and so may take effect after an `undoUnknown`.
+ * - `doubtful`: the step has no undo, and an attempt that gave no result may have taken effect.
+ * - `overdue`: its body was aborted but did not end in time, so it may take effect after its `undoUnknown` has run.
  * - `withdrawn`: it has had no effect after all.
- * - `voided`: the next retry begins the step again, because it has followed an undone step or was a cleanup.
+ * - `voided`: the next retry begins the step again, because it followed a step that was undone, or was a cleanup.
  * - `renewed`: it is voided and repeatable, and gets a new key although it has no result.
  * - `stale`: only in older journals, where a step has followed a swallowed cancellation. Nothing reads it.
  * - `delivered`: its cancelled branch gets its result instead of `abort`, so that the function can undo it.
  * - `open`: the step has an undo, although the entry of its success does not say so.
  * - `child`: the run has failed without the outcome of this call, whose child was not undone.
  * - `undoing`: the body of its undo is about to run.
- * - `due`: its branch has failed or lost, and no code could undo it.
- * - `dropped`: the run has passed a point of no return.
- * - `waived`, `passed`: an operator has waived the undo, or a fork owns it.
- * - `requested`: until the undo has an outcome, executions run nothing but such undos.
+ * - `due`: its branch has failed or lost a race, and no code could undo it.
+ * - `dropped`: the run has passed a `step.pointOfNoReturn`.
+ * - `waived`: an operator has decided that the undo need not run.
+ * - `passed`: a fork of the run has taken the undo over.
+ * - `requested`: an operator has asked for the undo. Until it has an outcome, executions run nothing but such undos.
  *
  * Three notes concern the step itself, which a cancellation has kept from beginning.
  * - `skipped`: the function has asked for it after it had got that cancellation.
@@ -103,7 +113,7 @@ export type UndoNote =
   | 'chosen'
   | 'forgone'
 
-/** An answer of `step.patched`. `after` is as for a step. */
+/** An answer of `step.patched`. `after` has the same meaning as in `StepLocation`. */
 export interface Patch {
   readonly name: string
   readonly isOn: boolean
@@ -115,7 +125,7 @@ export interface Patch {
 /** A time, and how often in a row the function has read it. */
 export type TimeRecord<Time> = readonly [time: Time, count: number]
 
-/** What the function has read between one outcome and the next, in order. `after` is as for a step. */
+/** The times and random values that the function has read in one *stretch*: between the outcome `after` and the next. */
 export interface StretchRecord {
   readonly after: string
   /** From `Date`. */
@@ -132,11 +142,14 @@ export interface EntryBase {
   readonly atMs: number
   /** The answers of `step.patched` since the previous entry. */
   readonly patches?: readonly Patch[]
-  /** Each replaces any earlier record of its stretch. That may be the stretch that this entry begins. */
+  /**
+   * Times and random values that the function has read. Each replaces any earlier record of its stretch, which may be
+   * the stretch that follows this entry.
+   */
   readonly readings?: readonly StretchRecord[]
   /**
-   * The function's `progress`, once it has awaited something that is not a step. A replay lets the function get this
-   * far before it applies the entry.
+   * How far the function had got (`FunctionCall.progress`). It is recorded once the function has awaited something that
+   * is not a step. A replay lets the function get this far before it applies the entry.
    */
   readonly reached?: number
   /** The ids of the steps of which two attempts have returned different results since the previous entry. */
@@ -199,7 +212,10 @@ export type StepEntry = StepIdentity &
         /** The span of the execution that asked for the child. */
         readonly traceContext?: TraceContext
       }
-    /** An attempt failed. If the step has attempts left, the next is due at `untilMs`. Attempt 0 stores `patches`, `readings` or a postponement. */
+    /**
+     * An attempt failed. If the step has attempts left, the next is due at `untilMs`. An entry with attempt 0 is not a
+     * failure: it only stores `patches`, `readings` or a postponement.
+     */
     | (AttemptEnd & {
         readonly kind: 'attempt'
         readonly untilMs: number
@@ -239,7 +255,7 @@ export type StepEntry = StepIdentity &
       })
     /** A note about the undo of this step. It is not replayed, and may come anywhere, also after `threw`. */
     | { readonly kind: 'undo'; readonly note: UndoNote }
-    /** The function failed with the error of this step, so a retry begins here. Several in a row failed together. */
+    /** The function failed with the error of this step, so a retry begins here. Consecutive entries failed together. */
     | { readonly kind: 'threw' }
   )
 
@@ -269,10 +285,15 @@ export type Entry =
       readonly hasCleanup?: true
     })
 
-/** A message that takes the place of a refused one has its id with this suffix, and so its place in the order. */
+/**
+ * When a run refuses a message, the next with the same key gets its id plus this suffix, and so its place in the order.
+ */
 export const spareSuffix = '+'
 
-/** An item of a run's inbox. Delivering an `id` twice to one execution is harmless. */
+/**
+ * An item of a run's inbox: a message, or the outcome of a child. Delivering an `id` twice to one execution is
+ * harmless.
+ */
 export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
   | {
       readonly kind: 'message'
@@ -298,7 +319,7 @@ export type Arrival = { readonly id: string; readonly value: Uint8Array } & (
     }
 )
 
-/** Tells a run from all others with its key, and its owner from former ones. */
+/** Distinguishes a run from others that have had its key, and its current owner from former owners. */
 export interface RunOrigin {
   readonly systemId: string
   readonly startedAtMs: number
@@ -310,8 +331,9 @@ export interface RunOrigin {
 }
 
 /**
- * How the code that executes a run relates to the code that has executed it so far. `older` is changed code in a rollback.
- * `unknown` is a work without a release on another member: its version does not cover what its functions call.
+ * How the code that executes a run relates to the code that has executed it so far. `older` is changed code after a
+ * rollback. `unknown` means that another member executed it, and that the work has no release to compare. The work's
+ * version alone proves nothing, since it does not cover the code that its functions call.
  */
 export type CodeRelation = 'same' | 'unknown' | 'changed' | 'older'
 
@@ -322,11 +344,11 @@ export interface AttemptLimit {
   readonly isLast: boolean
 }
 
-/** The time of a worker that must leave, as in `workOff`. */
+/** The time that is left to a worker which must stop soon, as in a call of `system.workOff`. */
 export interface TimeLeft {
-  /** The whole time of that call, and so probably of the next. */
+  /** The whole duration of that call. The next call probably has the same. */
   readonly forMs: number
-  /** Until then anything begins, since no call could give it much more time. */
+  /** Until this time any step may begin, since a later call could not give it much more time. */
   readonly earlyUntilMs: number
   readonly cutOffAtMs: number
   /** The run was claimed early, so its first bodies begin however long the replay takes. */
@@ -338,7 +360,7 @@ export function fitsOnlyNextCall(time: TimeLeft, timeoutMs: number, nowMs: numbe
   return timeoutMs <= time.forMs && nowMs > time.earlyUntilMs && nowMs + timeoutMs > time.cutOffAtMs
 }
 
-/** What a thread needs to know of a run. */
+/** What a thread needs to know about a run in order to execute it. */
 export interface RunHistory {
   readonly key: string
   /** The encoded list of arguments. It may have the outputs of the function's schemas (`src/base/accepted-values.ts`). */
@@ -349,30 +371,38 @@ export interface RunHistory {
   readonly code: CodeRelation
   /** The latest execution was lost or aborted, so it may have begun a body that has no entry. */
   readonly wasCutOff?: boolean | undefined
-  /** The previous execution has ended with this flag, so no attempt follows if the function throws. Only for a work. */
+  /** The middleware has made the last failure final, so no attempt follows if the function throws. Only for a work. */
   readonly isFailureFinal?: boolean | undefined
-  /** Set for an older run: its plain steps still begin after a cancellation, unless its function declares its cleanups. */
+  /**
+   * Set for an older run. Its ordinary steps still begin after a cancellation, unless its function declares its
+   * cleanups.
+   */
   readonly hasPlainCleanups?: boolean | undefined
   /** What the run prints goes only to its own log, and not to that of the process. */
   readonly withholdsLines?: boolean | undefined
-  /** The first argument is the error of a failed run, whose cause must be revived. Only for a work. */
+  /**
+   * The run is an `onFailure` handler, so its first argument is an error whose cause must be restored. Only for a work.
+   */
   readonly isHandler?: boolean | undefined
   /** The encoded value for the middleware. Only for a work. */
   readonly carried?: Uint8Array | undefined
   /** Set if the run is to be cancelled, whether or not the journal says so yet. */
   readonly cancel?: CancelReason | undefined
   /**
-   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. No step
-   * then begins before `Execution.claimed`.
+   * Set if no earlier execution can have begun a step, so that a cancellation leaves nothing to clean up. The owner
+   * must first store that the run has steps, so no step begins before it has called `Execution.claimed`.
    */
   readonly isUntouched?: boolean | undefined
   /** An untouched run gets its origin later, through `Execution.claimed`. */
   readonly origin?: RunOrigin | undefined
-  /** If the function is pinned, the run needs a pin before it goes on. */
+  /** If the function is `pinned`, the run must be tied to this version of the code before it goes on. */
   readonly mayPin?: boolean | undefined
   /** The owner can let the run wait while this execution stays on its thread: see `onParked`. */
   readonly mayPark?: boolean | undefined
-  /** The run keeps its outcome. The execution only runs the `requested` undos, if any, and judges a retry again. */
+  /**
+   * The run has ended, and keeps its outcome. The execution only runs `requested` undos, and decides again whether a
+   * retry is safe.
+   */
   readonly hasEnded?: boolean | undefined
   /** A parent awaits this run, and may undo the run's work after it has ended. */
   readonly isAwaited?: boolean | undefined
@@ -383,12 +413,15 @@ export interface RunHistory {
   readonly attemptLimit?: AttemptLimit | undefined
   readonly timeLeft?: TimeLeft | undefined
   /**
-   * How often the run has continued, counted from 0 or from the run's instance. It is part of the keys of the steps.
+   * How often the run has called `step.continueAs`, counted from 0 or from the run's instance. It is part of its steps'
+   * keys.
    */
   readonly generation?: number | undefined
-  /** The number under which a thread may keep the function when it only waits. */
+  /** Identifies this execution, in case the thread keeps the waiting function in memory for the next one. */
   readonly executionId?: number | undefined
-  /** The execution whose function a thread has kept. `journal` then has only the entries that came after it. */
+  /**
+   * The `executionId` under which a thread has kept the function. `journal` then has only the entries that came later.
+   */
   readonly resumes?: number | undefined
   /** Set if the run has any output. */
   readonly earlierEvents?: EarlierEvents | undefined
@@ -410,7 +443,7 @@ export interface ExecutionRequest extends RunHistory {
   readonly threadLosses?: number | undefined
 }
 
-/** Why a retry needs `force`. `src/work/journal/objection-rules.ts` words each reason. */
+/** Why a retry needs `force`. `src/work/journal/objection-rules.ts` has the message for each reason. */
 export interface RetryObstacle {
   readonly reason:
     | 'kept'
@@ -463,15 +496,15 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly lacksUndo?: true
       /** The execution has only run the undos that were `requested`. The run keeps its outcome, with this `RetryVerdict`. */
       readonly isUndoOnly?: true
-      /** The middleware has ended the attempt, so the function could not clean up. */
+      /** The middleware has ended the attempt, so the function had no chance to clean up. */
       readonly isWithoutCode?: true
       /** The time of the attempt was up, so it may have begun a body that has no entry. */
       readonly isCutOff?: true
-      /** With `isCutOff`: every body that it has begun has its entry after all. */
+      /** Set with `isCutOff` if every body that the attempt has begun has its entry after all. */
       readonly isWhole?: true
-      /** The error has asked for this pause before the next attempt. */
+      /** The thrown `RetryAfterError` has asked for this pause before the next attempt. */
       readonly pauseMs?: number | undefined
-      /** The error has asked not to count as an attempt. */
+      /** The thrown `RetryAfterError` has asked not to count as an attempt. */
       readonly isPostponed?: true
       /** The steps that the function has not awaited and that did not succeed, as a sentence. */
       readonly unfinished?: string | undefined
@@ -496,7 +529,10 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       /** Set if the reason is that the middleware has made a failure final, and the function has yet to undo its steps. */
       readonly isFailureFinal?: true
     }
-  /** Execute it again at `wakeAtMs` (0: at once), or when the inbox has one of `messages` or the outcome of one of `children`. */
+  /**
+   * The run only waits. Execute it again at `wakeAtMs` (0 means at once), or when its inbox has one of `messages` or
+   * the outcome of one of `children`.
+   */
   | {
       readonly kind: 'suspended'
       readonly wakeAtMs: number | undefined
@@ -509,12 +545,15 @@ export type ReplayEnd = { readonly entries: readonly Entry[] } & (
       readonly isWarm?: boolean
       /** A step with this `timeoutMs` has not begun, because it fits only the next call (`TimeLeft`). */
       readonly needsMs?: number
-      /** The execution has not ended. */
+      /** The run gives up its slot, but the execution goes on: see `onParked`. */
       readonly isParked?: true
-      /** Code of the function may still have been working. */
+      /** Set if code between the function's steps may still have been working. It is a sentence for the operator. */
       readonly problem?: string
     }
-  /** Changed code does not fit the journal. With `lacksUndo`, the run only needs code for the undos that it owes. */
+  /**
+   * Changed code does not fit the journal. With `lacksUndo`, the run only needs code for the undos that have yet to
+   * run.
+   */
   | {
       readonly kind: 'stopped'
       readonly message: string
@@ -544,13 +583,13 @@ export type ExecutionEnd =
   | { readonly kind: 'lost'; readonly failure: JobFailure }
 
 export interface ExecutionEvents {
-  /** Append these, then call `recorded`. No other batch comes before that, but `onEnd` may. */
+  /** Append these to the journal, then call `recorded`. No other batch comes before that call, but `onEnd` may. */
   onEntries(entries: readonly Entry[]): void
   /** Store this no later than the entries that follow it. */
   onOutput?(item: OutputItem): void
   /** The function's schemas have computed their outputs. Store this input before a step or another attempt begins. */
   onAccepted?(input: Uint8Array): void
-  /** An unclaimed run has reached its first step. */
+  /** A run with `isUntouched` has reached its first step, and waits for `Execution.claimed`. */
   onClaimNeeded?(): void
   /** A step with `cancellable: false` is pending beside a call, so only the function can tell when to cancel that child. */
   onCallsShielded?(): void
@@ -558,9 +597,9 @@ export interface ExecutionEvents {
   onReceiptIn?(database: string): void
   /** All steps wait, but code may still be working. The execution gets no outcome and begins no step until `unpark`. */
   onParked?(wait: Suspension): void
-  /** The function of a parked execution has asked for a step, or has ended. */
+  /** The function of a parked execution has asked for a step or has ended, so the run needs an owner again. */
   onGoneOn?(): void
-  /** The run stands still for this reason; undefined when it no longer does. */
+  /** The run makes no progress for this reason. Called with undefined when it continues. */
   onProblem?(problem: string | undefined): void
   /** The last event. */
   onEnd(end: ExecutionEnd): void
@@ -593,5 +632,5 @@ export interface Execution {
   abandon(): void
 }
 
-/** Returns undefined if the member has no room. Events never come before it has returned. */
+/** Starts an execution. Returns undefined if the member cannot take it. No event comes before it has returned. */
 export type Execute = (request: ExecutionRequest, events: ExecutionEvents) => Execution | undefined

@@ -1,8 +1,10 @@
 /**
- * What durable work needs from compute in order to execute the functions of an imported module.
+ * The interfaces through which durable work executes the functions of a module.
  *
- * A function of a work runs on the thread that serves it, and needs none of this. A module runs on job threads, and a pinned
- * module is packed into a bundle first. Compute implements both, so durable work does not have to import it.
+ * A program can provide durable functions in two ways. Those of a *work* (`defineWork`) run on the thread that serves
+ * them, and need none of this. Those of a *module* (`system.import`) run on a pool of threads. If a run is *pinned* to
+ * its version of the module, that code is first packed into an archive, a *bundle*. `src/compute/` implements both the
+ * threads and the bundles, and these interfaces spare durable work from importing it.
  */
 import type { Signal } from '../../base/signal.ts'
 import type { OpenBundle, PinnedArchive } from '../../platform/bundle-files.ts'
@@ -11,17 +13,17 @@ import type { Execute } from './journal.ts'
 /** The service name of members that offer to run functions and programs. */
 export const runName = 'run'
 
-/** The threads of a run server, for the durable runs of its member. */
+/** The pool of threads on which a member executes the durable runs of modules. */
 export interface Threads {
   readonly execute: Execute
-  /** Loads the module on one thread, whose idle time begins again. False if the module fails to load. */
+  /** Loads the module on one thread, and restarts that thread's idle timer. False if the module fails to load. */
   load(url: string): Promise<boolean>
   /**
    * Threads for the team's own code in a bundle, with the rights of this member. They end when they are not used.
    * @throws what `open` throws; CardumenError `try-again` while too many other bundles have jobs.
    */
   ofBundle(version: string, digest: string, open: () => Promise<OpenBundle | undefined>): Promise<BundleThreads>
-  /** The option `acceptCode` of their offer. */
+  /** The option `acceptCode` of the `offerRun` that has created these threads. */
   readonly acceptsCode: boolean | undefined
   readonly closed: Signal
 }

@@ -1,7 +1,10 @@
-/** A queue may be given by a name, which stands for its path in `/queues`, as the name of a topic does in `/topics`. */
+/** Turns the option `queue` into a path. A program may give a name such as "mails", which stands for "/queues/mails". */
 import type { Refusal } from '../../base/option-checks.ts'
 
-/** It leaves out relative paths, and the text of a capability, which must not end up in the directory as a name. */
+/**
+ * A relative path does not match. Nor does the text of a capability, a secret that must not become a name in the
+ * directory.
+ */
 const nameShape = /^[\p{L}\p{N}_][\p{L}\p{N}_.-]*$/u
 
 /** Returns the path for a name, and any other value as it is, for the caller to check. */
@@ -9,7 +12,7 @@ export function queuePathOf<Queue>(queue: Queue): Queue {
   return typeof queue === 'string' && nameShape.test(queue) ? (`/queues/${queue}` as Queue) : queue
 }
 
-/** Only for the options that a program has given: in stored settings, a queue is an id, which looks like a name. */
+/** Use this only on options that a program has given. In stored settings a queue is an id, which looks like a name. */
 export function withQueuePath<Options extends { readonly queue?: unknown }>(options: Options): Options {
   const queue = queuePathOf(options.queue)
   return queue === options.queue ? options : { ...options, queue }

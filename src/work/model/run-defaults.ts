@@ -1,8 +1,11 @@
 /**
- * The settings that a work declares for its functions, and `resolveRun`, which gives them to a run on every route.
+ * Combines the options of a start with the defaults of its function, such as its queue and attempts. Every way of
+ * starting a run goes through `resolveRun`, so all give the same settings.
  *
- * A caller that has the definition resolves at once. Any other notes which options it has given. Its run is resolved again
- * with the stored declaration before its start is committed, or else by its first owner.
+ * The defaults are declared with `defineWork`. A caller that has imported that definition applies them at once. A
+ * caller that knows only the work's name notes which options it has given. The defaults that workers have stored in the
+ * engine are then applied before the start is committed. If none are stored, the first worker that claims the run
+ * applies them.
  */
 import { invalidOption } from '../../base/cardumen-error.ts'
 import { decode } from '../../base/codec/codec.ts'
@@ -43,7 +46,7 @@ export interface StepDefaults {
   readonly timeoutMs?: Duration | undefined
 }
 
-/** What holds for one function. A part is unset if nothing is declared for it. */
+/** The defaults of one function. A field is unset if nothing is declared for it. */
 export interface Defaults {
   readonly run?: RunDeclaration | undefined
   readonly steps?: StepDefaults | undefined
@@ -86,9 +89,9 @@ interface RunOptions<Queue> extends JobOptions, Pick<RunDefaults, 'deadlineMs' |
 }
 
 interface RunCall {
-  /** The encoded arguments. Every route reads them in this form, so all find the same values. */
+  /** The encoded arguments. Every way of starting a run reads them in this form, so all find the same values. */
   readonly input: Uint8Array
-  /** False if the caller or the route has chosen the key. */
+  /** Whether the key may come from the arguments. False if the caller, a schedule or the like has chosen it. */
   readonly takesKey: boolean
 }
 
@@ -103,7 +106,8 @@ export interface ResolvedRun<Queue> {
 }
 
 /**
- * @param defaults - `unknown` if the work is only named. The settings then have `given`, for `resolveStored`.
+ * @param defaults - `unknown` if the caller knows only the work's name. The settings then have `given`, for
+ * `resolveStored`.
  * @throws CardumenError `option-invalid`, `cannot-travel`.
  */
 export function resolveRun<Queue = string>(
@@ -148,7 +152,8 @@ interface StoredStart extends JobSettings, Retention {
 }
 
 /**
- * Resolves a start whose defaults were unknown. A queue that it has given stays an id, and a declared one is a path.
+ * Applies the defaults to a start that was made without them. In the result, a queue that the caller gave is still an
+ * id, and a queue from the defaults is a path.
  * @throws CardumenError `option-invalid`.
  */
 export function resolveStored<Start extends StoredStart>(
@@ -165,7 +170,7 @@ export function resolveStored<Start extends StoredStart>(
   return { resolved: { ...start, ...resolved, given: undefined, place: undefined }, key }
 }
 
-/** The options that the caller has given, as far as defaults concern them. Its retention is final. */
+/** Recovers the options that the caller gave, of those that have defaults. The caller's retention needs no recovering. */
 function optionsIn(start: StoredStart): RunOptions<string> {
   const { given = [], job, place = job, retries } = start
   const ifGiven = <Value>(name: keyof RunDefaults, value: Value): Value | undefined =>

@@ -1,5 +1,6 @@
 /**
- * Turns any text into the key of a run. Keys are stored, so these forms must never change.
+ * Turns the text that a program gives as `key` into the key under which the run is stored. The key identifies the run,
+ * and makes a repeated start find the first one. Keys are stored, so these forms must never change.
  *
  * Most texts are their own key. The others would not fit into the engine, or could be taken for something else: a run
  * `a/@2` would have the step keys of the second generation of `a`, and the key of a segment ends with "/". Such a text

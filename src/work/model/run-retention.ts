@@ -1,4 +1,7 @@
-/** How long a run is kept after its end: the option `retentionMs`, and its stored form. */
+/**
+ * The option `retentionMs`, which says how long a run is kept after its end before it is deleted. This file checks the
+ * option, and defines the form in which it is stored with the run.
+ */
 import { checkDuration, type Refusal } from '../../base/option-checks.ts'
 import { type Duration, millisecondsOf } from '../../base/temporal.ts'
 import { checkOptions } from './job-options.ts'
@@ -20,7 +23,10 @@ export interface RetentionByOutcome {
 type Outcome = (typeof outcomes)[number]
 
 interface Times extends Readonly<Record<Outcome, number>> {
-  /** Set only where `keepsFailures` would otherwise draw the wrong conclusion from `failed`. */
+  /**
+   * Whether failed runs are kept until they are dealt with. Set only if the function `keepsFailures` cannot infer it
+   * from `failed`.
+   */
   readonly keepsFailures?: boolean
 }
 

@@ -1,8 +1,14 @@
-/** `startMany`: starts a run for each item, and reads the items no faster than their runs are stored. */
+/**
+ * `startMany`, which starts one run for each item of an iterable. It reads the items no faster than their runs are
+ * stored, so a long or endless source does not fill the memory.
+ */
 import { CardumenError, invalidOption, isCardumenError, restated } from '../../base/cardumen-error.ts'
 import { holdSource } from '../../base/held-source.ts'
 
-/** Two waves are on their way at a time: one is encoded while the engine commits the other. */
+/**
+ * Starts are made in batches of this size. Two are in progress at a time: one is encoded while the engine commits the
+ * other.
+ */
 const startsPerWave = 512
 
 /** What `startMany` has done. */

@@ -1,4 +1,7 @@
-/** Describes the function that a new run will call. It is a function of a work, or one that an imported module exports. */
+/**
+ * Describes the function that a new run will call, together with the options of the start. The client of a work or of
+ * an imported module builds this description, and passes it to the code that stores the run.
+ */
 import type { KnownSchema } from '../../base/accepted-values.ts'
 import type { Signal } from '../../base/signal.ts'
 import type { Defaults } from './run-defaults.ts'

@@ -1,22 +1,26 @@
-/** How a function of a work says which it is, to a step that may come from another copy of the package. */
+/**
+ * Lets `step.call` and `step.start` find out which function they were given. Each function of a work (`defineWork`)
+ * carries a `WorkTarget` with its work, its name and its defaults. The key is a global symbol, because the `step` may
+ * come from another copy of the package.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Defaults } from './run-defaults.ts'
 import { workNameOf } from '../../platform/work-modules.ts'
 
 export const workTargetKey: unique symbol = Symbol.for('cardumen.work.target')
 
-/** Under this key a remote function says what it stands for. */
+/** Under this key, the function of a client has a method that returns its `RemoteTarget`. */
 export const targetKey: unique symbol = Symbol('cardumen.target')
 
 export interface WorkTarget {
   readonly module: string
   readonly functionName: string
-  /** Returns its work, if that has its functions here. */
+  /** Returns the function's work. Unset if this process knows only the work's name. */
   readonly work?: () => object
-  /** Unset if the work is only named here. */
+  /** Unset if this process knows only the work's name. */
   readonly defaults?: Defaults | undefined
   readonly middleware?: { readonly carry?: () => unknown } | undefined
-  /** It comes from a client's `with`. */
+  /** Set for a function that a client's `with` has returned. */
   readonly hasOptions?: boolean
 }
 

@@ -1,8 +1,11 @@
 /**
- * `emit`, `reportProgress`, `step.log`, and the copying of what `console` prints into the log of the current run.
+ * Captures what a run's code reports while it executes: events from `emit`, progress from `reportProgress`, and log
+ * lines from `step.log` and `console`. Each is passed to the current run, whose owner stores it for `run.events` and
+ * `run.logs`.
  *
- * Node publishes the arguments of `console` on diagnostics channels, and prints what the subscribers leave of them. So all
- * output goes where it went before, and a line with a secret is replaced on its way. Only `console.dir` has no channel.
+ * `console` is not replaced. Node publishes the arguments of its methods on diagnostics channels, and then prints them
+ * as the subscribers have left them. So output still goes where it went before, and a subscriber can redact a secret on
+ * the way. Only `console.dir` has no channel, and is wrapped.
  */
 import { subscribe } from 'node:diagnostics_channel'
 import { format, inspect, type InspectOptions } from 'node:util'
@@ -81,7 +84,7 @@ export function captureConsole(): void {
 function addToLog(level: LogLevel, values: readonly unknown[]): readonly [string] | undefined {
   const source = capture.isPaused ? undefined : currentSource()
   if (source === undefined) return undefined
-  // An inspected value or the work's hook may print too.
+  // Formatting a value, or the work's `redact` hook, may print too. Those lines are not captured.
   return withoutCapture(() => {
     const text = attempt(() => format(...printable(values)))
     if (text === undefined) return undefined
@@ -90,7 +93,10 @@ function addToLog(level: LogLevel, values: readonly unknown[]): readonly [string
   })
 }
 
-/** `format` abridges what it inspects, but these placeholders convert a whole value. */
+/**
+ * Replaces huge objects. `format` shortens the values that it inspects, but `%d`, `%f`, `%i` and `%j` convert them
+ * whole.
+ */
 function printable(values: readonly unknown[]): readonly unknown[] {
   if (typeof values[0] !== 'string' || !/%[dfij]/.test(values[0])) return values
   const isUnfit = (value: unknown): boolean => typeof value === 'object' && isTooLarge(value, convertedBytesMax)

@@ -1,5 +1,10 @@
 /**
- * The `step` that programs import. It finds the current run by the asynchronous context and passes each call on to it.
+ * The `step` that programs import from `cardumen`, and the first stop of every step.
+ *
+ * One imported object serves all runs of the thread, but each run has its own `step`, which its replayer creates. So
+ * this one looks up the current run in an AsyncLocalStorage, and forwards each call to that run's `step`. It also wraps
+ * each step's *body*, the callback that does the work, to give it its asynchronous context, the middleware and a
+ * tracing span.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Signal } from '../../base/signal.ts'
@@ -123,7 +128,9 @@ function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promi
   return Promise.reject(new CardumenError('not-durable', message))
 }
 
-/** The body begins in a later turn, but sees the asynchronous context of the code that asked for it. */
+/**
+ * Wraps a body. It begins in a later turn of the event loop, but must see the asynchronous context of the `step` call.
+ */
 function bound<Result>(
   own: Step,
   name: string,

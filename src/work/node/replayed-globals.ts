@@ -1,10 +1,16 @@
 /**
- * Leads `Date`, `Temporal.Now`, `Math.random` and `randomUUID` through the readings of a run, while its function is between
- * steps. All other code gets what it would get without this.
+ * Makes `Date`, `Temporal.Now`, `Math.random` and `randomUUID` deterministic in a durable function.
  *
- * `new Date()` can be seen only through a stand-in for `Date`, but libraries compare that class by identity. So the global is
- * a getter, and only a function between its steps gets the stand-in; a job without steps does not. A test's fake clock or mock may replace any of these at
- * any time. The next run wraps it like the original, and its removal takes the wrapper with it.
+ * After a crash or a wait, the function is called again from its beginning, and must take the same path. So the values
+ * that it gets from these globals between its steps are recorded as the run's *readings*, and a replay gets them again.
+ * All other code, including the bodies of steps, gets the real values.
+ *
+ * `new Date()` can be intercepted only by a proxy of `Date`, but some libraries compare that class by identity. So the
+ * global becomes a getter, which returns the proxy only to a function between its steps. A job without steps gets the
+ * real class.
+ *
+ * A test's fake clock or mock may replace any of these globals at any time. The next run wraps the mock as it did the
+ * original, and removing the mock removes that wrapper too.
  */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
@@ -20,9 +26,12 @@ interface Source {
   readonly name: string
   /** Returns what the function gets in the place of `real`. */
   readonly replay: (readings: Readings, real: never, args: readonly unknown[]) => unknown
-  /** Its value is computed from `Temporal.Now.instant`, which would pass over a mock. */
+  /**
+   * The replayed value is computed from `Temporal.Now.instant`. That would bypass a mock of this method, so a mock is
+   * not wrapped.
+   */
   readonly isDerived?: boolean
-  /** What `holder` had after the last look. */
+  /** The method that `holder` had at the last check. If it has another now, that must be wrapped. */
   seen?: unknown
 }
 

@@ -1,7 +1,10 @@
 /**
- * Tells a run of the timers and requests that its code starts between steps, so that it stays awake for them.
+ * Tells a run about the timers and I/O that its function starts between steps, which are called its *activities*.
  *
- * The hook leaves promises alone, since watching them would slow down every `await` of the process.
+ * A run whose steps all wait is normally suspended, and frees its worker. That would be wrong while the function is
+ * still working, for example in a `fetch` outside of a step. JavaScript cannot show what a function awaits, so this
+ * file watches Node's asynchronous resources instead. It leaves promises alone, since watching them would slow down
+ * every `await` of the process.
  */
 import { createHook, type HookCallbacks } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
@@ -46,7 +49,7 @@ function enableHook(callbacks: HookCallbacks): void {
   createHook({ ...callbacks, trackPromises: false }).enable()
 }
 
-/** An `after` hook slows down every callback of the process, so it waits for the first request. */
+/** An `after` hook slows down every callback of the process, so it is installed only at the first request. */
 function followRequest(id: number): void {
   requests.add(id)
   if (!isFollowingRequests) enableHook({ after: (ended) => void requests.delete(ended) })

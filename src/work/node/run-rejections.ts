@@ -1,10 +1,12 @@
 /**
- * Keeps the rejection of a step from ending the process.
+ * Keeps a failed or cancelled step from crashing the worker through an unhandled rejection.
  *
- * A step that fails or is cancelled also rejects the async functions that await it, such as a listener that nothing awaits in
- * turn. Node would end the process for that, and again at each replay. A listener of `unhandledRejection` cannot help, since the
- * application's own listeners would exit too. So the event is taken away before them, but only if it comes from the code
- * between the steps of a run that claims it.
+ * Such a step also rejects the async functions that await it, and nothing may be awaiting those, as with a listener
+ * that runs in the background. Node would end the process for that, and again at each replay of the run.
+ *
+ * A listener for `unhandledRejection` cannot help, since the application's own listeners may exit too. So
+ * `process.emit` is wrapped, and drops the event before any listener sees it. It does so only if the rejection comes
+ * from the code between a run's steps, and that run has taken responsibility for it.
  */
 import process from 'node:process'
 import { runOf, sharedByCopies, stepScopeKey } from '../replay/step.ts'

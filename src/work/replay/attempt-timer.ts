@@ -1,4 +1,8 @@
-/** Counts the time of an attempt of a run on its thread. The member counts too, in case that thread is blocked. */
+/**
+ * Enforces the option `attemptTimeoutMs`, the time limit for one attempt of a run, on the thread that executes the run.
+ * The timer cannot fire if that thread is blocked, so it tells the run's owner when it starts and stops, and the owner
+ * keeps the same time.
+ */
 import { afterAnyDelay, type Cancel, type Clock } from '../../platform/clock.ts'
 import { attemptTimerId, type FromReplayer } from '../model/execution-messages.ts'
 import type { AttemptLimit } from '../model/journal.ts'
@@ -26,7 +30,8 @@ export class AttemptTimer {
     if (this.#cancel !== undefined || this.#isClosed) return
     this.#thread.send({ kind: 'attempting', limit: this.#limit }, true)
     this.#cancel = afterAnyDelay(this.#thread.clock, this.#limit.timeoutMs, () => {
-      // A thread that blocks when its signal aborts must not have answered yet.
+      // Abort first, and only then tell the owner. If the abort blocks the thread, the owner's timer must still be
+      // running.
       this.#isClosed = true
       this.#onTimeout()
       this.reset()

@@ -1,6 +1,13 @@
 /**
- * Decides how an execution ends once its function can go no further: which undo comes next, what the run still owes, and
- * what the judge says of a retry. The replayer runs the undos and reports the end. `run-ends.ts` has the wording.
+ * Decides what happens to a run once its function has returned, has thrown, was cancelled, or does not fit its journal.
+ *
+ * A run that fails for good or is cancelled first runs its *undos*, the callbacks that reverse its steps, latest first.
+ * This file picks the next one, and notes those that the run still *owes* because they could not run. It then asks the
+ * *judge* (`../journal/journal-judge.ts`) whether another attempt or a retry would be safe, and builds the end that is
+ * stored.
+ *
+ * The replayer calls these functions, runs the undos, and reports the end to the run's owner. `run-ends.ts` has the
+ * messages.
  */
 import type { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
@@ -28,13 +35,13 @@ import { listOf } from './step-requests.ts'
 export interface Thrown {
   readonly error: unknown
   readonly step: StepIdentity | undefined
-  /** Another attempt would be sound, and no undo has begun. */
+  /** Another attempt would be safe, and no undo has begun. */
   readonly isRepeatable: boolean
   /** The undos were left for later, since another attempt was to follow. */
   readonly hasUndosLeft: boolean
 }
 
-/** An execution at the moment of the decision. */
+/** The state of an execution at the moment of the decision. */
 export interface Situation {
   readonly history: RunHistory
   readonly thread: {
@@ -56,7 +63,7 @@ export interface Situation {
   readonly isOnlyReplayed: boolean
 }
 
-/** Undefined while an undo or a rehearsal is under way. Its end causes another turn. */
+/** Undefined means that an undo or a rehearsal is in progress. When that ends, the replayer asks again. */
 export type Decision = ReplayEnd | { readonly kind: 'wait'; readonly untilMs: number } | undefined
 
 /** Whether an earlier execution has begun to undo the failed or cancelled run, or this one has. */
@@ -66,10 +73,10 @@ export function isUndoing({ call, cleanup, recorded }: Situation): boolean {
   return recorded.unasked?.undoes !== undefined || (latest !== undefined && recorded.hasUndoOf(latest.step.id))
 }
 
-/** Leaves the function, and asks for the undo of its latest step. Returns false if there is none. */
+/** Abandons the function, and starts the undo of its latest step. Returns false if there is nothing to undo. */
 export function undoNext({ call, recorded }: Situation): boolean {
   call.noteLeftOvers()
-  // The release that has begun the undos may have lacked some.
+  // Follow the journal's order, since the release that began the undos may not have had all of them.
   const undoable = call.undos?.openOf(recorded.unasked?.undoes) ?? call.undos?.latest
   if (undoable === undefined) return false
   call.leave()
@@ -148,7 +155,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   }
 }
 
-/** Undefined while a rehearsal finds out which steps depend on the failures. */
+/** Collects what the judge needs. Undefined while a rehearsal finds out which steps depend on the failed ones. */
 function failureIn(situation: Situation, cause: StepIdentity | undefined): Failure | 'needs replay' | undefined {
   const { failed, askedAtReturn, areCleanupsDeclared } = situation.call
   const doubted = situation.thread.standIns === undefined ? failed.inDoubt(cause, askedAtReturn) : []
@@ -169,7 +176,7 @@ function dependenciesIn({ call, writer }: Situation, isOver = true): Dependencie
   }
 }
 
-/** The cancelled function has ended or was left, and its bodies and children have stopped. */
+/** Call this when the cancelled function has ended or was abandoned, and its bodies and children have stopped. */
 export function afterCleanup(situation: Situation, whyLeft: string | undefined): Decision {
   const { call, errors, cancelReason } = situation
   call.noteLeftOvers()
@@ -179,13 +186,13 @@ export function afterCleanup(situation: Situation, whyLeft: string | undefined):
   return stopForUndos(situation) ?? cancelledEndOf(situation, remark)
 }
 
-/** The function does not fit the journal. */
+/** Call this when the function does not ask for the steps that the journal has recorded. */
 export function afterMismatch(situation: Situation, message: string): ReplayEnd {
   const stop = stopForUndos(situation, message)
   if (stop !== undefined) return stop
   if (situation.cancelReason !== undefined) return cancelledEndOf(situation, `The run could not clean up. ${message}`)
   const { call, history, writer } = situation
-  // Schemas that have accepted these arguments before have changed, although the version does not show that.
+  // The schemas refuse arguments that they accepted before. So they have changed, even if the version is the same.
   const refusal = call.refusal && situation.errors.redaction.ofError(call.refusal)
   if (refusal !== undefined)
     return { kind: 'stopped', entries: writer.takeUnsent(), message: stricterSchemaText(history.key, refusal) }
@@ -194,8 +201,8 @@ export function afterMismatch(situation: Situation, message: string): ReplayEnd 
 }
 
 /**
- * The undos that an operator has asked for have run, so a retry is judged again.
- * @param situation - as it was when the replay had got as far as it could.
+ * Call this when the undos that an operator has asked for have run. It decides again whether a retry is safe.
+ * @param situation - the state when the replay had got as far as it could.
  */
 export function afterRequestedUndos(situation: Situation, requested: RequestedUndos): Decision {
   const { call, writer, history } = situation
@@ -213,7 +220,10 @@ export function afterRequestedUndos(situation: Situation, requested: RequestedUn
   return { kind: 'stopped', entries, message: missing, lacksUndo: true, verdict }
 }
 
-/** A step whose undo another release has begun. This code lacks that undo, and cannot tell what has built on the step. */
+/**
+ * Finds a step whose undo another release has begun. This code lacks that undo, so it cannot tell which steps depend on
+ * it.
+ */
 function undoneElsewhere({ history: { journal }, call }: Situation): StepIdentity | undefined {
   for (const entry of sinceRetry(journal)) {
     const id = entry.kind === 'undo' ? entry.note === 'undoing' && idOf(entry) : 'undoes' in entry && entry.undoes
@@ -262,7 +272,7 @@ export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd
   }
 }
 
-/** Also notes the steps that a retry begins again. */
+/** Decides whether the cancelled run can be retried, and notes in the journal which steps a retry would begin again. */
 function verdictOfCancellation(situation: Situation): RetryVerdict {
   const { call, cleanup, cancelReason, exceeded } = situation
   const { from = 0, steps = [], firstEffect } = cleanup ?? {}
@@ -278,7 +288,7 @@ function verdictOfCancellation(situation: Situation): RetryVerdict {
   return verdictOf(continuation.objection)
 }
 
-/** The run fails although its function has not thrown. */
+/** The end of a run that fails although its function has not thrown, for example at a limit. */
 export function failedEndOf({ call, writer, errors }: Situation, error: CardumenError): ReplayEnd {
   call.noteNotUndone()
   return { kind: 'failed', entries: writer.takeUnsent(), value: encode(errors.redaction.ofError(error)) }
@@ -299,7 +309,7 @@ function keptBefore(
   return keepsResults ? { keepsResults } : undefined
 }
 
-/** Once this code has run its undos: those that another release may still have. */
+/** The undos that are still open after this code has run its own. Another release of the code may have them. */
 function missingUndosOf({ history, writer }: Situation): OpenUndo[] {
   if (history.code === 'same') return []
   return writer.ledger?.open.filter(({ reason }) => reason === 'open') ?? []

@@ -1,4 +1,6 @@
-/** Ends the span of an execution, whichever thread it ran on. */
+/**
+ * Records how an execution of a run has ended in its tracing span, and ends that span. Works and modules both use this.
+ */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decode } from '../../base/codec/codec.ts'
 import type { ReplayEnd } from '../model/journal.ts'

@@ -1,6 +1,10 @@
 /**
- * Calls the function of a run that has no records. Most jobs only return a result, which costs less than a
- * replayer does. So the job gets one only when it uses `step`, throws, times out, or is sent a message.
+ * The fast path for a new job, and the entry to this folder: `executionOf` chooses how a claimed run is executed.
+ *
+ * A run with recorded steps needs a `Replayer`. Most jobs have no steps and only return a result, which takes less time
+ * than creating a replayer. So `FirstCall` calls the function of a new run directly. It creates a replayer, and hands
+ * over to it, only when the job needs one: for example when it uses `step`, throws, times out, or gets a message from
+ * its owner.
  */
 import { encodeWithin } from '../../base/codec/codec.ts'
 import { isGeneratorFunction } from '../../base/generator-call.ts'
@@ -47,7 +51,7 @@ class FirstCall implements ThreadExecution {
   #timer: AttemptTimer | undefined
   #called: DurableFunction | undefined
   #returned: Returned | undefined
-  /** Activities that began before the replayer was created. */
+  /** The timers and requests that the function started before the replayer was created. */
   #activities: Activities<undefined> | undefined
   /** Likewise for writes and locks. */
   #effects: PlainEffects | undefined
@@ -92,7 +96,7 @@ class FirstCall implements ThreadExecution {
     return this.#thread.redaction
   }
 
-  /** They stay in memory, unless the function takes a step. */
+  /** The times and random values that the function has read. They are recorded only if it takes a step later. */
   get readings(): Readings | undefined {
     if (this.#replayer !== undefined) return this.#replayer.readings
     if (this.#isEnded || this.#called === undefined) return undefined

@@ -1,4 +1,14 @@
-/** One call of a durable function: it turns the function's requests into pending steps, and settles them when it is told to. */
+/**
+ * One call of a durable function, and the state of the steps that it has asked for.
+ *
+ * When the function calls `step`, this file turns the request into a *pending step*, and returns a promise. The
+ * replayer (`replayer.ts`) decides when each step gets its *outcome*, a result or an error, from the journal or from
+ * running the step. It then calls `settle`, which resolves or rejects that promise.
+ *
+ * This file also rejects the steps of cancelled code, and keeps track of which steps have had an effect. If the run
+ * fails, that decides which *undos* (the callbacks that reverse steps) must run, and whether a retry is safe. A
+ * *branch* is one of the functions of a `step.all` or `step.race`, and that call is its *scope*.
+ */
 import { randomBytes } from '@noble/hashes/utils.js'
 import { CardumenError } from '../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../base/codec/codec.ts'
@@ -55,8 +65,9 @@ export type Returned = { readonly result: unknown } | { readonly error: unknown 
 export interface CallThread extends KnownClasses, AwaitClocks, Secrecy {
   /** For the secrets of tokens. Default: the host's Web Crypto. */
   readonly crypto?: Pick<Crypto, 'randomBytes'>
+  /** An urgent message must be sent at once, because the code that follows may block the thread. */
   send(message: FromReplayer, isUrgent: boolean): void
-  /** Set in a rehearsal. */
+  /** Set in a rehearsal, a replay that executes no step (`changed-code/rehearsal.ts`). */
   readonly standIns?: StandIns
   /** Lets a test replace what a step does. */
   intercept?(identity: StepIdentity, request: StepRequest): StepRequest
@@ -67,11 +78,13 @@ export interface CallThread extends KnownClasses, AwaitClocks, Secrecy {
 export interface Caller extends LiveContext {
   thread(): CallThread
   recorded(): RecordedSteps
-  /** Whether the function could soon be replayed without cutting off a body. */
+  /** Whether the execution could soon end and be replayed, without interrupting a step's body. */
   mayReplay(): boolean
   /** False while older code has records left to replay. */
   mayAddSteps(): boolean
-  /** Whether the run has ended, and is executed for an operator. */
+  /**
+   * Whether the run has already ended, and is executed only because an operator has asked for undos or a skipped step.
+   */
   hasEnded(): boolean
   patched(name: string): boolean
   nowMs(): number
@@ -79,7 +92,8 @@ export interface Caller extends LiveContext {
 }
 
 /**
- * Calls the function of a run with its arguments. Its schemas are asked outside of `step`, since a replay does not ask them.
+ * Calls the function of a run with its arguments. If it has schemas, they run outside of the run's `step`. A replay
+ * does not run them again, so nothing that they do may be recorded.
  * @param errors - set for a failure handler.
  */
 export function callWithInput(
@@ -106,7 +120,7 @@ function callDurableFunction(target: DurableFunction, args: readonly unknown[]):
   return target(...args)
 }
 
-/** Where a step is asked for. */
+/** The branch and the cleanup, if any, in which a step is asked for. */
 interface Site extends Pick<PendingStep, 'branch' | 'cleanupDepth'> {
   /** The option `repeatable` of the enclosing `step.cleanup`. */
   readonly isRepeatable?: boolean | undefined
@@ -139,15 +153,15 @@ export class FunctionCall {
   scopes: Scopes | undefined
   /** Created on first use, since most runs have no undo. */
   undos: Undos | undefined
-  /** The number of the first step that has taken effect. */
+  /** The number of the first step that has taken effect. Steps are numbered in the order in which they are asked for. */
   #firstEffect = Infinity
   /** By branch, the number of the first effect that no undo takes back. Cleanups are left out. */
   readonly #firstLasting = new Map<StepPosition['branch'], number>()
   /** The number of the first step with an effect or a message that no undo takes back. */
   firstKept = Infinity
-  /** The steps whose results a scope wants delivered in a replay. The replayer resets it in each turn. */
+  /** The steps whose results a cancelled branch should get in a replay (`awaitsWithheld`). Reset in each turn. */
   toDeliver: StepIdentity[] | undefined
-  /** The steps that the cancellation has rejected, each with its success if that came all the same. */
+  /** The steps that the cancellation has rejected, each with its outcome if it has succeeded anyway. */
   rejected: Map<PendingStep, Outcome | undefined> | undefined
   /** The calls that were still pending at `noteLeftOvers`. */
   #leftCalls: readonly PendingStep[] | undefined
@@ -164,7 +178,7 @@ export class FunctionCall {
   /** Created by the first write or lock outside of a step. */
   effects: PlainEffects | undefined
   readonly #root: Cancellable = {}
-  /** Its journal or its declaration says so. */
+  /** True if the journal has steps, or the function has `declaresSteps`. */
   #isKnownToHaveSteps: boolean
   #refusals = 0
   #latestOutcomeAtMs = 0
@@ -195,7 +209,7 @@ export class FunctionCall {
     return this.#phase
   }
 
-  /** The function gets no more steps or outcomes. Only its undos still run. */
+  /** Whether the function has been abandoned. It gets no more steps or outcomes, and only its undos still run. */
   get isLeft(): boolean {
     return this.#phase.kind === 'undoing' || this.#phase.kind === 'settling'
   }
@@ -210,7 +224,7 @@ export class FunctionCall {
     this.#phase = nextPhase(this.#phase, event)
   }
 
-  /** Reads the function's marks. Call this before its first step. */
+  /** Reads the function's flags (`function-flags.ts`). Call this before its first step. */
   onCalled(target: DurableFunction): void {
     this.areCleanupsDeclared = hasDeclaredCleanups(target)
     if (this.areCleanupsDeclared) this.live.hasPlainCleanups = false
@@ -238,7 +252,10 @@ export class FunctionCall {
     return isRefusalOfRun(error) ? error : undefined
   }
 
-  /** A function with steps stands still from here on, but one without them is the work itself. */
+  /**
+   * The execution has ended. A function with steps stops at its next one, but one without steps keeps running, so
+   * report it.
+   */
   onClosed(): void {
     if (this.returned === undefined && this.askedCount === 0) this.#onOutlived ??= this.#caller.onOutliving()
   }
@@ -306,7 +323,7 @@ export class FunctionCall {
     )
   }
 
-  /** Reports the effects that no undo has dealt with. Call this when the run ends for good. */
+  /** Reports the effects that should have been undone and were not. Call this when the run ends for good. */
   noteOwed(hasSucceeded: boolean): void {
     this.live.withdrawAnnounced()
     for (const { step, reason } of this.#caller.writer.ledger?.owed(hasSucceeded) ?? [])
@@ -318,7 +335,10 @@ export class FunctionCall {
     return discardedTexts(this.#caller.writer, hasSucceeded)
   }
 
-  /** The body of a transaction need not be idempotent, so its author may expect the same of its plain `undo`. */
+  /**
+   * Warnings for interrupted undos of transactions. A transaction's body need not be idempotent, so its author may
+   * wrongly assume the same of its plain `undo`.
+   */
   get remarksOnRestartedUndos(): string[] {
     return [...(this.#caller.writer.ledger?.restarted ?? [])].flatMap((id) => {
       const step = this.undos?.offered.get(id)?.step
@@ -328,7 +348,10 @@ export class FunctionCall {
     })
   }
 
-  /** When the undos of a failed function may begin. A child that may still use their steps gets the grace of a body. */
+  /**
+   * When the undos of a failed function may begin. They wait up to `graceMs` for a child that may still use those
+   * steps.
+   */
   get undosDueAtMs(): number {
     const isAwaited = (step: PendingStep): boolean =>
       this.live.childOutcomeOf(step) === undefined && this.undos?.followsOpen(step) === true
@@ -339,7 +362,10 @@ export class FunctionCall {
     return (this.#leftCalls?.length ?? 0) > 0
   }
 
-  /** Notes the children that a failed or cancelled run leaves behind: those with undos, and those that may build on its undone steps. */
+  /**
+   * Notes the children that a failed or cancelled run leaves behind: those that have undos, and those that may depend
+   * on a step that is undone.
+   */
   noteLeftChildren(): void {
     const { writer, clock } = this.#caller
     for (const step of this.#leftCalls ?? []) {
@@ -353,7 +379,7 @@ export class FunctionCall {
     }
   }
 
-  /** Notes the bodies that an earlier execution may have been running when it was cut off. */
+  /** Notes that the bodies which an interrupted execution may have been running could have taken effect. */
   noteCutOff(): void {
     const nowMs = this.#caller.clock.wallMs()
     const rejected = [...(this.rejected ?? [])].flatMap(([step, success]) => (success === undefined ? step : []))
@@ -453,8 +479,9 @@ export class FunctionCall {
   }
 
   /**
-   * A run that has ended begins no cleanup by itself. Its code reaches one without a record if that follows a skipped step which
-   * an operator has run, or if such a step was moved into `step.cleanup`. The run then owes the cleanup in the same way.
+   * A run that has ended begins no cleanup by itself, so such a step is treated as skipped, and left to an operator.
+   * The code can reach an unrecorded cleanup if it follows a skipped step that an operator has run, or if a skipped
+   * step has since been moved into `step.cleanup`.
    */
   #cancelledBeforeEnd(name: string, { type }: StepRequest, site: Site): Cancellable | undefined {
     if (site.cleanupDepth === undefined || !this.#caller.hasEnded()) return undefined
@@ -464,7 +491,10 @@ export class FunctionCall {
     return this.#cancelledAround({ ...site, cleanupDepth: undefined })[0]
   }
 
-  /** Returns the step's result if an operator has run it. The function then shows which steps follow it. */
+  /**
+   * Notes a step of cancelled code as skipped. If an operator has run it since, this returns its result, so that the
+   * function goes on to the steps after it.
+   */
   #skip(name: string, request: StepRequest, cancelled: Cancellable): Promise<unknown> | undefined {
     const asked = { type: request.type, name, occurrence: this.locations.countOf(name) }
     const identity = this.#needSkipped().add(asked, request, cancelled)
@@ -502,8 +532,11 @@ export class FunctionCall {
   }
 
   /**
-   * A step that succeeds in a cancelled branch throws first, since a cleanup of the branch may rely on that. If the branch
-   * then takes no step, a replay gives it the result, which the function needs to undo the step. The scope waits for that.
+   * Returns whether the scope of these branches must wait for a replay.
+   *
+   * A step that succeeds in a cancelled branch first throws the cancellation, since the branch's cleanup may rely on
+   * that. Its result is *withheld*. If the branch then takes no further step, a replay gives it the result instead,
+   * which the function needs in order to undo the step.
    */
   awaitsWithheld(branches: readonly Branch[]): boolean {
     const steps = branches.flatMap(({ withheld = [], hasReacted }) => (hasReacted ? [] : withheld))
@@ -526,7 +559,7 @@ export class FunctionCall {
     return branch ?? this.#root
   }
 
-  /** Code that has swallowed its cancellation would drop the undos, and then have all its steps refused. */
+  /** Cancelled code may not pass a point of no return. It would lose its undos, and then have all its steps rejected. */
   #askPointOfNoReturn(site: Site): Promise<void> {
     const cancellation = this.live.hasPlainCleanups ? undefined : this.#cancelledAround(site)[0]?.cancellation
     if (cancellation !== undefined && this.#cancellableOf(site).hasLateSuccess !== true)
@@ -642,8 +675,9 @@ export class FunctionCall {
   }
 
   /**
-   * Refuses a key in use, unless the child is shared: any other reports to only one step, and a second start would discard
-   * its outcome. Returns the oldest step that awaits the child too.
+   * Refuses the key of a child that this run still awaits, unless the child is shared (`use-existing`). An unshared
+   * child reports to only one step, and a second start would discard its outcome. Returns the oldest step that also
+   * awaits the child.
    */
   #useKey(key: string, { type, onConflict }: ChildRequest, id: string): PendingStep | undefined {
     const isShared = onConflict === 'use-existing'
@@ -658,7 +692,7 @@ export class FunctionCall {
     return other
   }
 
-  /** Removes the ids of the older steps. */
+  /** Also removes the ids before it, whose steps have ended. */
   #oldestPendingOf(ids: Set<string>): PendingStep | undefined {
     for (const id of ids) {
       const step = this.pending.get(id)
@@ -682,7 +716,7 @@ export class FunctionCall {
     else step.reject(this.#caller.errors.revive(decodeCopy(outcome.abort ?? outcome.value), step.identity))
   }
 
-  /** The run may have owed the step, and an operator may have run it since. */
+  /** Rejects a cancelled step, unless it was skipped and an operator has run it since. */
   #settleCancelled(step: PendingStep, cancellation: Error): void {
     const result = this.#requestedResultOf(step.identity)
     if (result === undefined) step.reject(cancellation)
@@ -765,7 +799,7 @@ export class FunctionCall {
     )
   }
 
-  /** A child that has not ended is assumed to. */
+  /** Whether a retry would keep effects of this call's child. That is assumed for a child that has not ended. */
   #childKeepsResults(step: PendingStep, outcome: Outcome | undefined): boolean {
     if (outcome !== undefined || step.latest?.kind !== 'child') return outcome?.keepsResults === true
     const arrival = this.live.childOutcomeOf(step)
@@ -775,7 +809,7 @@ export class FunctionCall {
   /** Notes the effects of the steps whose outcomes the function has not got. Call this when they have stopped. */
   noteLeftOvers(): void {
     if (this.#leftCalls !== undefined) return
-    // A shared child has no undo that the run could owe.
+    // A shared child is never undone by its parents.
     this.#leftCalls = [...this.pending.values()].filter(
       ({ request, latest }) => request.type === 'call' && latest !== undefined && request.onConflict !== 'use-existing',
     )
@@ -809,7 +843,9 @@ export class FunctionCall {
     return rejected
   }
 
-  /** A cancellation between two steps finds the second one pending, and that may be in a `finally`. */
+  /**
+   * If the run is cancelled between two steps, the second is already pending. It may be a cleanup in a `finally` block.
+   */
   #notePendingBodies(steps: readonly PendingStep[]): void {
     for (const step of steps) {
       if (step.request.type !== 'step' || step.cleanupDepth !== undefined || step.mustResume === true) continue
@@ -823,7 +859,10 @@ export class FunctionCall {
     sharedByCopies[interceptRejectionsKey]?.()
   }
 
-  /** What an unhandled rejection between the steps means for the run. `foreign`: no step or stand-in can have caused it. */
+  /**
+   * Decides what an unhandled rejection between steps means. `foreign`: the run's steps cannot have caused it.
+   * `expected`: it can be ignored. An Error: the run should fail with it.
+   */
   judgeRejection(reason: unknown): Error | 'foreign' | 'expected' {
     if (!this.#hasCausedRejection) return 'foreign'
     const source = this.#caller.errors.stepThatCaused(reason) ?? (reason as object)

@@ -1,4 +1,8 @@
-/** The marks that a program can put on a durable function, where the replayer finds them. */
+/**
+ * The flags that a program can put on a durable function: `pinned`, `declaresCleanups`, `declaresSteps`, and the
+ * classes and schemas that belong to it. They are stored as properties of the function, where the replayer reads them
+ * when it executes a run.
+ */
 import type { KnownSchema } from '../../base/accepted-values.ts'
 import { invalidOption } from '../../base/cardumen-error.ts'
 import type { ResultClasses } from './values/result-copy.ts'
@@ -65,7 +69,9 @@ export function classesOf(durableFunction: object): ResultClasses | undefined {
 
 /** The schemas of a `checked` function, as one schema of its whole list of arguments. */
 export interface ArgumentSchemas extends KnownSchema {
-  /** The function does not check the arguments of its first call within `call`, which are outputs already. */
+  /**
+   * Runs `call`, in which the function's first call skips its schemas, because its arguments are already their outputs.
+   */
   withOutputs(call: () => unknown): unknown
 }
 
@@ -77,7 +83,7 @@ export function schemaOf(value: unknown): ArgumentSchemas | undefined {
   return typeof value === 'function' ? (Reflect.get(value, schemaKey) as ArgumentSchemas | undefined) : undefined
 }
 
-/** Gives a wrapper the marks that a program has put on the function that it calls. */
+/** Copies the flags of a function to a wrapper that calls it. */
 export function copyMarks(inner: unknown, wrapper: (...args: never[]) => unknown): void {
   const schema = schemaOf(inner)
   if (isPinned(inner)) pinned(wrapper)

@@ -1,5 +1,12 @@
 /**
- * Sends the new entries of an execution to the run's owner, one batch at a time, and knows how many are durable.
+ * Collects the new entries of a run's journal while its function executes, and sends them to the run's owner, the
+ * worker that commits them.
+ *
+ * Only one batch is in flight at a time, and entries that come meanwhile form the next. The writer counts how many
+ * entries are *durable*, that is, committed. A step's body begins only when the entries that it depends on are.
+ *
+ * Some facts get no entry of their own, such as the times that the function has read and the answers of `step.patched`.
+ * The writer adds them to the next entry, which saves commits.
  */
 import type { Entry, Patch, StepIdentity, UndoNote } from '../model/journal.ts'
 import type { FromReplayer } from '../model/execution-messages.ts'
@@ -7,7 +14,10 @@ import { concernsUndo, UndoLedger } from '../journal/undo-ledger.ts'
 import type { Stretch } from './values/stretch.ts'
 
 const entryBytes = 200
-/** A replay may have read new values in any number of stretches. The older ones go with later entries. */
+/**
+ * A *stretch* is the code between two outcomes. A replay may read new values in many; the older ones go into later
+ * entries.
+ */
 const stretchesPerEntryMax = 16
 
 export class JournalWriter {
@@ -16,25 +26,28 @@ export class JournalWriter {
   durableLength = 0
   /** The number of entries other than notes about undos. */
   recordCount = 0
-  /** Created by the first entry that concerns an undo. */
+  /** Tracks which undos have yet to run. Created by the first entry that concerns an undo. */
   ledger: UndoLedger | undefined
-  /** No body begins before this many are durable: it may rely on a child, a reading or the answer of a patch. */
+  /**
+   * No body begins until this many entries are durable, since it may rely on a child, a recorded time or a patch in
+   * them.
+   */
   barrier = 0
-  /** While this is set, it has the whole journal, for rehearsals. */
+  /** The whole journal, for rehearsals. The replayer unsets it when the journal gets too large. */
   kept: Entry[] | undefined = []
   /** An estimate of the memory that the entries take. */
   sizeBytes = 0
-  /** The answers of `step.patched` that the next entry takes with it. */
+  /** The answers of `step.patched` to add to the next entry. */
   patches: readonly Patch[] | undefined
-  /** While this is set, each entry takes it with it. */
+  /** How far the function has got. While this is set, it is added to each entry. */
   reached: number | undefined
-  /** The ids of the steps that have discarded a result, and those of them that the next entry takes with it. */
+  /** The ids of the steps that have discarded a result, and those of them to add to the next entry. */
   discarded: Set<string> | undefined
   #newlyDiscarded: readonly string[] | undefined
   /** Likewise, the steps with an undo that have succeeded while another attempt still ran. */
   unanswered: Record<string, boolean> | undefined
   #newlyUnanswered: Entry['unanswered']
-  /** The stretches whose values the next entries take with them, oldest first. */
+  /** The stretches whose times and random values are to be added to the next entries, oldest first. */
   #stretches: Stretch[] | undefined
   readonly #send: (message: FromReplayer) => void
   readonly #unsent: Entry[] = []
@@ -55,7 +68,10 @@ export class JournalWriter {
     return this.#stretches !== undefined
   }
 
-  /** The outcome that begins a stretch has usually not been sent yet, so its values need no commit of their own. */
+  /**
+   * Records times and random values. The outcome before them has usually not been sent yet, so they can share its
+   * commit.
+   */
   addReadings(stretches: Iterable<Stretch>): void {
     this.#stretches = [...new Set([...(this.#stretches ?? []), ...stretches])]
     const last = this.#unsent.at(-1)

@@ -1,6 +1,14 @@
 /**
- * Executes the steps that have no recorded outcome: runs bodies and retries them, waits for times, takes messages
- * and starts children. It only collects their outcomes; the replayer decides when the function sees each.
+ * Executes the steps of a durable function that have no recorded outcome yet. This is where a run's actual work
+ * happens.
+ *
+ * For an ordinary step, it runs the *body*, the program's callback, with its time limit and its retries. For the other
+ * kinds, it waits for a time, takes a message from the run's inbox, or starts a child run and awaits it. It only
+ * collects each step's *outcome*, a result or an error. The replayer decides when the function gets that, and records
+ * it.
+ *
+ * JavaScript cannot stop a body that is aborted. So such a body gets a *grace period* of `graceMs` to end, during which
+ * its step's outcome is held back and a late result still counts.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../base/codec/codec.ts'
@@ -56,7 +64,10 @@ export interface PendingStep extends Located {
   readonly number: number
   readonly tracked: TrackedStep
   readonly branch: Branch | undefined
-  /** Set for a step of a cleanup: the number of branches around the cleanup. Cancelling them spares the step. */
+  /**
+   * Set for a step in `step.cleanup`: the number of branches around that call. Cancelling those does not cancel the
+   * step.
+   */
   readonly cleanupDepth: number | undefined
   /** The step or its `step.cleanup` has the option `repeatable`. */
   readonly isRepeatable: boolean
@@ -70,13 +81,13 @@ export interface PendingStep extends Located {
   /** When its latest attempt began, until that is recorded. */
   beganAtMs: number | undefined
   cancellation: StepCancellation | undefined
-  /** How many of its bodies were aborted, and are still in their grace. */
+  /** How many of its attempts were aborted, and are still running in their grace period. */
   abortedCount: number
   /** Another step of the run has been pending with the same shared child. */
   sharesChild?: true
   /** The journal says that its child is to be cancelled. */
   isChildCancelled?: boolean
-  /** A crash may have cut the body off. Its `undo` needs a result, so even a cancelled step gets one more attempt. */
+  /** A crash may have interrupted the body. Its `undo` needs a result, so even a cancelled step gets one more attempt. */
   mustResume?: boolean
   /** For a body with an undo: an attempt has begun, and has not failed in a way that rules out its effect. */
   mayHaveEffect?: boolean
@@ -94,14 +105,19 @@ export interface Branch extends Cancellable {
   readonly lineage: Branch[]
   /** Its pending steps, with those of the branches inside of it. */
   readonly steps: Set<PendingStep>
-  /** Comes before the names of its steps. */
+  /** The prefix for the names of its steps. */
   readonly prefix: string
   state: 'running' | 'returned' | 'closed'
   /** Its code has returned or thrown. */
   hasEnded?: true
-  /** The branch was cancelled in a plain await, with no step or signal to notify it. Its next step is rejected. */
+  /**
+   * The branch was cancelled while it awaited something other than a step, and has no signal. Its next step is
+   * rejected.
+   */
   isUnaware?: boolean
-  /** Its steps without an undo that have succeeded, and have thrown its cancellation instead. */
+  /**
+   * Its steps without an undo that have succeeded, but have thrown its cancellation instead of returning their results.
+   */
   withheld?: StepIdentity[]
   /** It has asked for a step after one of those had thrown. */
   hasReacted?: true
@@ -136,7 +152,7 @@ interface Activity {
   cancelTimer?: Cancel
   hasReadSignal?: boolean
   hasStrayError?: boolean
-  /** Its failure is not recorded. */
+  /** The execution is ending and has aborted the body, so a failure of it is not recorded. */
   isCutOff?: boolean
   hasReturned?: boolean
   /** The function has got the cancellation instead of its outcome, but the cleanup waits for it. */
@@ -197,20 +213,20 @@ export interface LiveContext {
   readonly run: HasOutput
   /** Known before any body begins, except in a dry run. */
   origin(): RunOrigin | undefined
-  /** An attempt is about to begin. */
+  /** Call this when an attempt of a step is about to begin. */
   onAttempt(step: StepIdentity): void
   /** As in `ReplayThread`. */
   onOutliving(step?: string): (() => void) | undefined
   traceContext(): TraceContext | undefined
   send(message: FromReplayer): void
-  /** There may be something to do in the next turn. */
+  /** Asks the replayer for another turn, since there may be something to do. */
   onChange(): void
 }
 
 export class LiveSteps {
   /** How many messages the schemas have refused in this execution. */
   refusedCount = 0
-  /** Until the journal is durable to this length, a message may still arrive in the place of a refused one. */
+  /** Until this many entries are durable, another message may still arrive to replace one that a schema has refused. */
   refusalLength = 0
   /** Until its outcome is delivered, a step is in `waiting`, `running` or `ended`. */
   readonly waiting = new Set<PendingStep>()
@@ -219,9 +235,9 @@ export class LiveSteps {
   /** See `plain-cleanups.ts`. */
   hasPlainCleanups: boolean
   readonly values: RunValues
-  /** Aborted bodies that still run, each with the timer that ends its grace. Their steps wait until then. */
+  /** Aborted bodies that still run, each with the timer that ends its grace period. Their steps wait until then. */
   readonly #aborted = new Map<Activity, Cancel>()
-  /** The steps without an outcome whose beginning this execution has noted. */
+  /** The steps without an outcome for which this execution has written a `begun` or `undoing` note. */
   #announced: Set<PendingStep> | undefined
   readonly #key: string
   readonly #context: LiveContext
@@ -268,7 +284,7 @@ export class LiveSteps {
     return this.running.size + this.#aborted.size > 0
   }
 
-  /** Whether the step has an outcome, and none of its bodies is still in its grace. */
+  /** Whether the step has an outcome, and none of its aborted bodies is still in its grace period. */
   isOver(step: PendingStep): boolean {
     return step.abortedCount === 0 && this.ended.has(step)
   }
@@ -299,7 +315,10 @@ export class LiveSteps {
     return latest?.kind === 'child' ? this.#children.get(outcomeKeyOf(latest)) : undefined
   }
 
-  /** Ends a call that was rejected with its run, if its child has succeeded all the same and there is something to undo. */
+  /**
+   * Gives an outcome to a `step.call` that the run's cancellation has rejected, if its child has ended and there is
+   * something to undo.
+   */
   endLateCall(step: PendingStep): void {
     const { isFailure: hasFailed, hasOpenUndos, value } = this.childOutcomeOf(step) ?? {}
     if (value === undefined || !(hasUndo(step) || hasOpenUndos === true)) return
@@ -307,7 +326,7 @@ export class LiveSteps {
     else this.#end(step, 'done', value, hasOpenUndos && { hasOpenUndos })
   }
 
-  /** Notes which of the announced bodies have had no effect. Call this when they will get no outcome. */
+  /** Notes which of the bodies with a `begun` note have had no effect. Call this when they will get no outcome. */
   withdrawAnnounced(): void {
     for (const step of this.#announced ?? []) if (step.mayHaveEffect !== true) this.#withdraw(step)
     this.#announced = undefined
@@ -327,7 +346,10 @@ export class LiveSteps {
       writer.note(identity, isInDoubt ? 'doubtful' : 'withdrawn', clock.wallMs())
   }
 
-  /** An undo, or a body that has one, begins only when the journal says so. No crash can then hide its effect. */
+  /**
+   * Writes a note that must be durable before an undo, or a body that has one, begins. A crash then cannot hide its
+   * effect.
+   */
   #announce(step: PendingStep, atMs: number): void {
     const { writer } = this.#context
     const { undoes } = step.location
@@ -355,7 +377,7 @@ export class LiveSteps {
     for (const arrival of inbox) this.onArrival(arrival)
   }
 
-  /** The function gets this outcome now. */
+  /** Call this when the function gets this outcome. */
   onDelivered(step: PendingStep, { kind, arrival }: Outcome): void {
     // Only one attempt of a transaction can commit.
     if (step.results !== undefined && kind === 'done' && hasUndo(step) && !isTransaction(step)) step.results.onKept()
@@ -387,8 +409,9 @@ export class LiveSteps {
   }
 
   /**
-   * Children without an outcome come first, then bodies, then waits in the order in which they end. The order matters
-   * because a run may resume long after a race was decided.
+   * The waiting steps in the order in which to advance them: children without an outcome, then bodies, then waits by
+   * the time at which they end. A run may resume long after several waits have ended, and the earliest must still win a
+   * race.
    */
   waitingByTime(): PendingStep[] {
     const steps = [...this.waiting]
@@ -430,7 +453,7 @@ export class LiveSteps {
     }
   }
 
-  /** The step fails, unless its body still succeeds. A message that it has taken is free again. */
+  /** Cancels one step. It fails, unless its body still succeeds. A message that it has taken becomes available again. */
   cancelStep(step: PendingStep, cancellation: StepCancellation): void {
     step.cancellation = cancellation
     const outcome = this.ended.get(step)
@@ -480,7 +503,10 @@ export class LiveSteps {
     }
   }
 
-  /** Aborts a body. Returns false if it is awaited without a limit, because a cleanup may need its result. */
+  /**
+   * Aborts a body. Returns false if the step must wait for it beyond the grace period, because a cleanup may need its
+   * result.
+   */
   #interrupt(activity: Activity, reason: Error): boolean {
     const { step } = activity
     if (!hasUndo(step) && step.cancellation?.isOfRun !== true) return this.#abandon(activity, reason)
@@ -611,8 +637,8 @@ export class LiveSteps {
   }
 
   /**
-   * An aborted body that has read its signal may return just because of that. With plain cleanups its result is
-   * dropped, unless the step has an undo.
+   * An aborted body that has read its signal may have returned early, without doing its work. In an older run
+   * (`hasPlainCleanups`), its result is therefore dropped, unless the step has an undo.
    */
   #mayHaveGivenUp({ step, hasReadSignal }: Activity): boolean {
     return hasReadSignal === true && this.hasPlainCleanups && !hasUndo(step)
@@ -629,7 +655,7 @@ export class LiveSteps {
     else this.#succeed(step, result, { ...details, abort: earlier.value })
   }
 
-  /** Like `#stop`, but the body gets its grace. */
+  /** Aborts a body like `#stop`, and starts its grace period. */
   #abandon(activity: Activity, reason: Error): boolean {
     if (this.running.get(activity.step) !== activity) return false
     activity.step.abortedCount++
@@ -747,7 +773,10 @@ export class LiveSteps {
     }
   }
 
-  /** A child that may have to wait is checked at its start, since a date in its arguments may have passed by its turn. */
+  /**
+   * The arguments to store for a child. If it may have to wait, its schemas check them now, since a date in them may
+   * have passed by the time that it runs.
+   */
   #inputOf({ target, value, settings }: ChildRequest): Uint8Array {
     if (settings === undefined) return value
     const input = outsideSteps(() => inputAcceptedAtOnce(target, value))
@@ -936,7 +965,10 @@ function takeDuration(step: PendingStep, endMs: number): { readonly tookMs: numb
   return tookMs > 0 ? { tookMs } : undefined
 }
 
-/** When a waiting step can continue without an arrival. A body that only waits for a commit is due already. */
+/**
+ * When a waiting step can continue without a message or a child's outcome. A body that only awaits a commit is due
+ * already.
+ */
 export function dueMsOf({ latest, request }: PendingStep): number {
   const untilMs = latest?.kind === 'child' ? undefined : latest?.untilMs
   return untilMs ?? (request.type === 'step' ? -Infinity : Infinity)
@@ -971,7 +1003,10 @@ export function isOnce({ request }: Located): boolean {
   return request.type === 'step' && request.once
 }
 
-/** A refusal keeps what its schema threw out of its text, which a caller may get. Only those who inspect the run get this. */
+/**
+ * The reason for refusing a message, including what its schema threw. The error's own text omits that, since a sender
+ * may see it. This text is only for those who inspect the run.
+ */
 function reasonOf(error: unknown): string {
   const cause = isCardumenError(error, 'input-refused') ? error.cause : undefined
   return cause === undefined ? messageOf(error) : `${messageOf(error).replace(/\.$/, '')}: ${messageOf(cause)}`

@@ -1,4 +1,9 @@
-/** The option `middleware` of a work, and how it wraps a step. `wrapped-execution.ts` has how it wraps an execution. */
+/**
+ * The option `middleware` of `defineWork`, with which a program gives its jobs a context, such as a tenant or a logger.
+ * A middleware can store a value when a run starts, and can wrap each execution and each step.
+ *
+ * This file has its types, its checks and the wrapping of steps. `wrapped-execution.ts` wraps executions.
+ */
 import { CardumenError, invalidOption } from '../../base/cardumen-error.ts'
 import { checkOptionNames } from '../../base/option-checks.ts'
 import type { StepContext, WorkRun } from './step.ts'

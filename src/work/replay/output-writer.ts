@@ -1,9 +1,13 @@
 /**
- * The output of a run on its thread: says which step each item belongs to, applies the limits, and sends it to the owner.
+ * Handles the events, log lines and progress reports that a run's code produces. It labels each item with its step,
+ * applies the limits on size and rate, and sends it to the run's owner, which stores it.
  *
- * An event between steps belongs to the step whose outcome the function got last. It reaches the owner before that
- * outcome does. So either the outcome is recorded, with the event, and a replay passes in silence; or the step begins
- * again, and the event is dropped with the step's own.
+ * Readers should see each event once, although code can run again. So when a step begins again, a `drop` item withdraws
+ * the events of its earlier attempt. Code that is only replayed emits nothing.
+ *
+ * An event between steps counts as part of the step whose outcome the function got last, and reaches the owner before
+ * that outcome does. If the outcome is recorded, so is the event. If it is not, the step begins again, and the event is
+ * dropped with the step's own.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { encode, encodeWithin } from '../../base/codec/codec.ts'
@@ -30,7 +34,9 @@ import {
 } from '../../platform/run-output.ts'
 import type { Secrecy } from './work-secrecy.ts'
 
-/** Busy code does not yield to the event loop, so an item is sent at once, but at most once in this interval. */
+/**
+ * Busy code never lets a batch be flushed, so some items are sent at once. That happens at most once in this interval.
+ */
 const urgentEveryMs = 50
 /** A further limit for log lines, shared by all runs of a thread. Without it, each run would send its own message. */
 const urgentLineEveryMs = 5
@@ -53,7 +59,7 @@ export interface OutputContext {
   readonly secrecy: Secrecy
   readonly withholdsLines?: boolean | undefined
   readonly generation: number | undefined
-  /** Undefined in a replay. */
+  /** Undefined while the function is replaying recorded steps. */
   position(): Position | undefined
   /** Left out while the run has no steps. */
   originOf?(attempt: object): Origin
@@ -76,7 +82,7 @@ export class OutputWriter implements RunOutput {
     this.#context = context
   }
 
-  /** Lets a replayer continue the output of a first call. */
+  /** Lets a replayer take over the output that a job has begun under `FirstCall`. */
   moveTo(context: OutputContext): void {
     this.#context = context
   }
@@ -90,7 +96,9 @@ export class OutputWriter implements RunOutput {
     this.#open = new Set(open === 'all' ? [] : open)
   }
 
-  /** Call this before code runs for the position, whether or not that code will emit. */
+  /**
+   * Drops the events of an earlier try at this position. Call this before its code runs, whether or not that will emit.
+   */
   onBegin(position: Position): void {
     const step = this.#tagOf(position)
     if (this.#open.delete(step) || this.#isAllOpen) this.#send({ kind: 'drop', step, atMs: this.#wallMs })
@@ -99,7 +107,7 @@ export class OutputWriter implements RunOutput {
   emit(value: unknown, attempt: object | undefined): void {
     const origin = attempt && this.#context.originOf?.(attempt)
     const position = origin?.step ?? this.#context.position()
-    // A replay must throw where the first execution did.
+    // Encode even in a replay, which must throw wherever the first execution did.
     const bytes = encodedEvent(value)
     if (position === undefined || origin?.isOver === true) return
     const item = { kind: 'event', step: this.#tagOf(position), atMs: this.#wallMs, value: bytes } as const

@@ -1,10 +1,14 @@
 /**
- * The steps whose outcome the function has not got yet, by id and in the order in which it asked. The way in which it has
- * combined them decides which may begin, take a message or deliver their outcome.
+ * The steps that a durable function has asked for and whose outcome it has not got yet, by id and in the order of
+ * asking.
  *
- * A *straggler* is a body or map that has not ended when its `Promise.all` throws. It keeps running, since the function
- * may await it. Any later step might undo the straggler, so later steps wait for it. It is aborted if it takes too
- * long. If no step waits for it, it is only reported.
+ * Several steps can be pending at once, as in a `Promise.all` or a `Promise.race`. How the function has combined them
+ * decides which may begin, which may take a message, and which outcomes must wait for others. The replayer asks this
+ * class those questions in each turn.
+ *
+ * A *straggler* is a step or `step.map` that is still running when its `Promise.all` rejects. It keeps running, since
+ * the function may await it. Any later step might be meant to undo it, so later steps wait for it, and it is aborted if
+ * it holds them up for too long. If nothing waits for it, it is only reported.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { StepIdentity } from '../model/journal.ts'
@@ -45,7 +49,7 @@ export const stragglerMsMax = 30_000
 const endedCounts = new WeakMap<Group, number>()
 /** How many leading steps of each group have been searched for stragglers. */
 const searchedCounts = new WeakMap<Group, number>()
-/** The groups whose failure waits only for bodies that are not cancellable. */
+/** The `Promise.all`s whose failure has waited for `graceMs`, and now waits only for bodies that are not cancellable. */
 const pastGrace = new WeakSet<Group>()
 
 export class PendingSteps extends Map<string, PendingStep> {
@@ -62,7 +66,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     this.#live = live
   }
 
-  /** Whether a body has yet to end, or a child to start, that has not lost a race. */
+  /** Whether a body has yet to end or a child has yet to start, not counting the losers of races. */
   hasUnawaitedWork(): boolean {
     for (const { request, tracked, latest } of this.values()) {
       const isWork =
@@ -123,7 +127,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     return steps.some(isUncancellable) && steps.some((step) => step.request.type === 'call' && !isCleanup(step))
   }
 
-  /** Whether a cancellation of the run has to wait. */
+  /** Whether a cancellation of the run has to wait, because a cleanup or a step that is not cancellable is pending. */
   isShielded(isCatchingUp: boolean): boolean {
     const mayBegin = this.beginTest()
     return [...this.values()].some(
@@ -131,7 +135,9 @@ export class PendingSteps extends Map<string, PendingStep> {
     )
   }
 
-  /** A body that has lost a race does not begin again, unless the function has nothing else to wait for. */
+  /**
+   * Returns a test of whether a step may begin. The loser of a race does not, unless the function awaits nothing else.
+   */
   beginTest(): (step: PendingStep) => boolean {
     let isAnyAwaited: boolean | undefined
     return ({ request, tracked, cancellation }) => {
@@ -142,8 +148,8 @@ export class PendingSteps extends Map<string, PendingStep> {
   }
 
   /**
-   * A `receive` that has lost a race takes no message, unless the function has nothing else to wait for. A `receive`
-   * that may have lost gives way to other steps that wait for the same message.
+   * Returns a test of whether a `receive` may take a message. One that has lost a race may not, unless the function has
+   * nothing else to wait for. One that may have lost gives way to other steps that wait for the same message.
    */
   listenerTest(): (step: PendingStep) => boolean {
     let isAnyAwaited: boolean | undefined
@@ -165,8 +171,9 @@ export class PendingSteps extends Map<string, PendingStep> {
   }
 
   /**
-   * An outcome waits for the aborted bodies of its step. A failure also waits for the steps that it would leave behind: those
-   * that were cancelled with it, and for a grace the other bodies of its `Promise.all`.
+   * The outcomes that the function may get now. An outcome waits for the aborted bodies of its step. A failure also
+   * waits for the steps that were cancelled with it and, for up to `graceMs`, for the other bodies of its
+   * `Promise.all`.
    */
   *deliverable(): Generator<[PendingStep, Outcome]> {
     let busy: Set<Group | undefined> | undefined
@@ -205,7 +212,10 @@ export class PendingSteps extends Map<string, PendingStep> {
     return input.all !== undefined && input.pending.size === 1 && (isFailure(outcome) || input.hasFailedItem === true)
   }
 
-  /** Marks the groups whose grace is over. Returns the earliest time at which a held failure can be delivered. */
+  /**
+   * Marks each `Promise.all` whose failure has waited long enough. Returns the earliest time at which one can be
+   * delivered.
+   */
   endGraces(nowMs: number): number {
     let nextMs = Infinity
     for (const [step, outcome] of this.#live.ended) {
@@ -284,7 +294,7 @@ export class PendingSteps extends Map<string, PendingStep> {
     return `The ${labelOf(step.identity)} is still running ${stragglerMsMax / 1_000} s after the ${labelOf(failure.step)} failed their Promise.all. If only its signal ends it, use step.all, or give it a timeoutMs.`
   }
 
-  /** Aborts all stragglers now. Returns whether the body of any is still in its grace. */
+  /** Aborts all stragglers now. Returns whether any of their bodies is still in the time that it gets to stop. */
   abortStragglers(): boolean {
     if (this.#stragglers === undefined) return false
     for (const [input, failure] of this.#stragglers) this.#abortStraggler(input, failure)
@@ -321,8 +331,9 @@ export class PendingSteps extends Map<string, PendingStep> {
 }
 
 /**
- * A cancellation waits until such a step has ended.
- * @param isCatchingUp - the function must get past its inserted bodies, to the records that its cleanup may have to undo.
+ * Whether a cancellation must wait until this step has ended.
+ * @param isCatchingUp - records are left to replay, which a cleanup may have to undo. The function can reach them only
+ * past the steps that changed code has inserted.
  */
 export function isShielded(step: PendingStep, isCatchingUp = false): boolean {
   const { request, location } = step

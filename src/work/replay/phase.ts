@@ -1,5 +1,7 @@
 /**
- * The phases of one call of a durable function, and the transitions between them.
+ * The phases that a durable function passes through in one execution, and the transitions between them. The phase tells
+ * the replayer which steps may still begin once the function has returned, has thrown or was cancelled. A *cleanup* is
+ * a step inside `step.cleanup`, and an *undo* is a callback that reverses an earlier step.
  *
  * | phase      | what may begin                                  | next, besides the end |
  * |------------|-------------------------------------------------|-----------------------|
@@ -25,7 +27,7 @@ export type Phase =
   | { readonly kind: 'failing' }
   /** The function has got its cancellation. Whether it then returns or throws, it stays in this phase. */
   | { readonly kind: 'cancelling'; readonly cleanup: Cleanup }
-  /** The cancelled function does not end, and is left once its bodies have stopped. The run's error gets `remark`. */
+  /** The cancelled function does not end, and is given up once its bodies have stopped. The run's error gets `remark`. */
   | { readonly kind: 'abandoning'; readonly cleanup: Cleanup; readonly remark: string | undefined }
   /** The function gets no more steps or outcomes. `cleanup` is unset if it has failed. */
   | { readonly kind: 'undoing'; readonly cleanup: Cleanup | undefined; readonly remark: string | undefined }
@@ -34,7 +36,7 @@ export type Phase =
 export interface Settling {
   readonly kind: 'settling'
   readonly requested: RequestedUndos
-  /** Where the replay stood before these undos. */
+  /** The state of the replay before these undos. */
   readonly before: Situation
 }
 

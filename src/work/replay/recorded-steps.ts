@@ -1,9 +1,12 @@
 /**
- * The entries of a journal that an execution has not replayed yet.
+ * The entries of a run's journal that have yet to be replayed. When a run continues after a crash or a wait, its
+ * function is called again from the beginning, and the replayer takes each recorded outcome from here instead of
+ * running the step.
  *
- * Unchanged code must have asked for each step by the time its entry comes up. After a change of code, or a retry, it
- * may ask in another order, and the oldest entry that it has asked for comes next. Entries of one name keep their
- * order as far as possible, because it decides which of several concurrent branches gets which record of the next step.
+ * With unchanged code the order is *strict*: the function must have asked for each step by the time that its entry is
+ * next. After a change of code, or a retry, it may ask in another order. The oldest entry that it has asked for then
+ * comes next. Entries of one name keep their order as far as possible, because that decides which of several concurrent
+ * branches gets which record of the following step.
  */
 import { areSameArguments, isSameCarriedValue } from '../../base/codec/comparable-form.ts'
 import type { Entry, StepEntry, StepIdentity } from '../model/journal.ts'
@@ -115,7 +118,7 @@ export class RecordedSteps {
     return last?.isTaken === true && last.entry.kind !== 'done' && last.entry.kind !== 'failed'
   }
 
-  /** The steps that have got the record of a reaction to an earlier failure, instead of being executed. */
+  /** The steps that were not executed, because they matched a record that was made in reaction to an earlier failure. */
   get reusedReactions(): StepEntry[] {
     return this.records.flatMap(({ entry, isReaction, isTaken }) =>
       isReaction === true && isTaken && entry.kind === 'done' ? entry : [],
@@ -171,7 +174,10 @@ export class RecordedSteps {
     return names
   }
 
-  /** Whether the step has an entry that may have to wait for new steps. It must not be executed meanwhile. */
+  /**
+   * Whether the step still has an entry to replay, which may have to wait for new steps. It must not be executed
+   * meanwhile.
+   */
   holdsBack(id: string): boolean {
     return this.#byId?.get(id)?.at(-1) !== undefined
   }
@@ -184,7 +190,7 @@ export class RecordedSteps {
     return next && this.#remove(next)
   }
 
-  /** Takes the success of a step that was rejected with its run. */
+  /** Takes the recorded success of a step that the run's cancellation has rejected. */
   takeLate(id: string): Replayable | undefined {
     const last = this.lastOf(id)
     return last?.isTaken === false && last.entry.kind === 'done' ? this.#remove(last) : undefined

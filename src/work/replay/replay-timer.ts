@@ -1,4 +1,8 @@
-/** Schedules the turns of one replayer. At most one turn is due, and each turn cancels the timer that the last one set. */
+/**
+ * Schedules the work of one replayer (`replayer.ts`). A replayer works in *turns*, each in its own turn of the event
+ * loop, so that the function's promises settle between two outcomes. At most one turn is scheduled at a time, and each
+ * turn cancels the timer that the previous one set.
+ */
 import type { Cancel, Clock } from '../../platform/clock.ts'
 import { inSharedTurn } from './shared-turn.ts'
 
@@ -17,7 +21,7 @@ export class Turns {
     this.#mayBeginBody = mayBeginBody
   }
 
-  /** A spurious call is harmless. */
+  /** Schedules a turn, unless one is due already. A spurious call is harmless. */
   soon(): void {
     if (this.isDue || this.isStopped) return
     this.isDue = true

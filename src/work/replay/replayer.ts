@@ -1,19 +1,25 @@
 /**
- * Decides, turn by turn, what a durable function gets next on a job's thread: first its journal, then new outcomes.
+ * The replayer executes a durable function. It is the centre of this folder, and runs between a worker's claim of a run
+ * and the commit of each step.
  *
- * The function gets one outcome in each turn of the clock, so all that an outcome sets off has settled before the next.
- * Outcomes are recorded in the order of their delivery, and replayed in that order. So concurrent branches ask for
- * their steps in the same order in every execution, and a name with a count identifies a step. After a change of
- * code, `record-match.ts` checks that it still does.
+ * After a crash or a wait, the function is called again from its beginning. The replayer first gives it the *outcomes*
+ * (results and errors) that the run's journal has recorded for its steps. After those, it runs the *bodies* of new
+ * steps, and sends their outcomes to the run's owner to be committed. The execution ends when the function does, or
+ * when all its steps only wait.
  *
- * The function may see an outcome before it is durable. That is safe, because it acts only through steps: a body waits
- * for the entries before it, and children and the result are committed with or after them.
+ * The replayer works in *turns* of the event loop, and the function gets one outcome in each. So everything that an
+ * outcome triggers has settled before the next. Outcomes are recorded in the order of their delivery, and replayed in
+ * that order. Concurrent branches therefore ask for their steps in the same order in every execution, and a name with a
+ * count identifies a step. After a change of code, `changed-code/record-match.ts` checks that it still does.
  *
- * For the same reason a cancellation may reject the pending steps at once: no step of the cleanup begins until the bodies
- * and children that were cancelled have ended.
+ * The function may see an outcome before it is committed. That is safe, because it acts only through steps: a body
+ * waits for the entries before it, and children and the run's result are committed with or after them. For the same
+ * reason a cancellation may reject the pending steps at once. No step of the cleanup begins until the cancelled bodies
+ * and children have ended.
  *
- * `phase.ts` names the phases of the function, `execution-ending.ts` decides what follows its end, and `residency.ts` whether a
- * waiting run stays on its thread.
+ * Some questions are answered by a *rehearsal*, a second call of the function that executes no step
+ * (`changed-code/rehearsal.ts`). `phase.ts` names the phases of the function, `execution-ending.ts` decides what
+ * follows its end, and `waiting/residency.ts` decides whether a waiting run stays on its thread.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Redaction } from '../../base/redaction.ts'
@@ -101,12 +107,14 @@ export interface ReplayThread extends CallThread {
   readonly dateMs?: () => number
   /** Lets a test that repeats a run give its function the same times and random values in each round. */
   readonly stretches?: Map<string, Stretch> | undefined
-  /** An urgent message must leave now, because a body that may never return follows. */
   /** Wraps the call of the function in a rehearsal, for a thread that has to know the rehearsal's `step`. */
   rehearse?(step: Step, call: () => void): void
   /** Aborts what `jobSignal` returns. */
   abortJob(): void
-  /** Reports a body, or without a name the function, that goes on after its abort. Call the result when it has ended. */
+  /**
+   * Reports that a step's body, or the function itself if no step is named, keeps running after it was aborted. Call
+   * the returned function when it has ended.
+   */
   readonly onOutliving?: (step?: string) => () => void
   /** @param replayer - set if the execution had one. */
   onEnd(end: ReplayEnd, replayer?: Replayer): void
@@ -138,7 +146,7 @@ export class Replayer {
   #isPastRecords = false
   readonly #errors: StepErrors
   #output: OutputWriter | undefined
-  /** What the function got last; undefined if that was replayed. */
+  /** The step or cancellation that the function got last, for labelling its output. Undefined if that was replayed. */
   #position: Position | undefined
   /** Set once a cancellation is asked for. The phase changes only when the function gets it. */
   #cancelReason: CancelReason | undefined
@@ -147,10 +155,10 @@ export class Replayer {
   #attemptTimer: AttemptTimer | undefined
   /** Set once the time of the attempt is up. */
   #exceeded: AttemptLimit | undefined
-  /** Set while a function without steps is in its grace after a timeout. */
+  /** Cancels the timer of a function without steps that has timed out, and has `graceMs` to end. */
   #cancelGrace: Cancel | undefined
   #isUnclaimed = false
-  /** Saves the search for a shielded call in a run that has no such step, or has reported one. */
+  /** Whether to look for an uncancellable step beside a call. False if the run has no such step, or has reported one. */
   #mayShieldCalls = false
   #origin: RunOrigin | undefined
   #needsPin = false
@@ -168,7 +176,7 @@ export class Replayer {
     return replayer
   }
 
-  /** Calls the function under a replayer that executes and reports nothing. */
+  /** Starts a rehearsal: calls the function under a replayer that executes no step and sends nothing to the owner. */
   static rehearsing(
     history: RunHistory,
     thread: Pick<
@@ -261,7 +269,9 @@ export class Replayer {
     return this.#errors.redaction
   }
 
-  /** What outlives an ended function, such as a timer, is never replayed. */
+  /**
+   * A write after the function's end, as from a timer that it has left behind, is allowed, since no replay repeats it.
+   */
   onWrite(name: string): void {
     if (!this.#turns.isStopped || this.#call.returned === undefined) this.#call.onWrite(name)
   }
@@ -301,7 +311,7 @@ export class Replayer {
   }
 
   #adopt(history: RunHistory, thread: ReplayThread): void {
-    // Another member has written these entries, with the same code.
+    // This thread has kept the function, and another member has since added these entries with the same code.
     if (this.#target !== undefined && history.journal.length > 0)
       this.#recorded = new RecordedSteps(history.journal, history.code !== 'same')
     if (history.journal.length > 0) {
@@ -337,7 +347,7 @@ export class Replayer {
     if (this.#history.resumes !== undefined && this.#target === undefined) return this.#executeAgain()
     if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
     this.#needsPin = this.#history.mayPin === true && isPinned(target)
-    // A run with records is pinned only when they have been found to fit.
+    // A run with records is pinned to this code only after the replay has shown that they fit it.
     if (this.#needsPin && this.#inheritedLength === 0) return this.#end({ kind: 'again', entries: [], needsPin: true })
     this.#send({ kind: 'begun' })
     const limit = (this.#thread.standIns ?? this.#requested) === undefined ? this.#history.attemptLimit : undefined
@@ -410,8 +420,8 @@ export class Replayer {
   }
 
   /**
-   * The time of the attempt is up. If another follows, the steps are cut off as by a crash: the function sees no error, so it
-   * undoes nothing that the next attempt builds on. The last attempt cleans up, as after a deadline.
+   * The attempt has timed out. If another follows, the steps are interrupted as by a crash: the function sees no error,
+   * so it undoes nothing that the next attempt needs. The last attempt cleans up, as after a deadline.
    */
   onTimeout(limit: AttemptLimit): void {
     if (this.#cancelReason !== undefined || this.#isFinished) return
@@ -478,7 +488,7 @@ export class Replayer {
     this.#live.abort(endOf(this.#history.key))
   }
 
-  /** With `onReturned`, this takes the place of `start` if the caller has called the function. */
+  /** If `FirstCall` has already called the function, it uses this and `onReturned` instead of `start`. */
   onCalled(target: DurableFunction, timer?: AttemptTimer): void {
     this.#call.onCalled(target)
     this.#attemptTimer ??= timer
@@ -498,7 +508,10 @@ export class Replayer {
     this.#call.onReturned(returned)
   }
 
-  /** A run may have waited since its start. If earlier code has not read the time, that of its first record stands in. */
+  /**
+   * The first answer of `step.now`. It is not the time of the run's start, since the run may have waited in a queue. If
+   * earlier code has not read the time, that of the first record is used.
+   */
   #beganAtMs(): number {
     const nowMs = this.#history.journal.find((entry) => 'type' in entry)?.atMs ?? this.#thread.clock.wallMs()
     return (this.#patches ??= new Patches(this.#writer)).beganAtMs(nowMs)
@@ -545,7 +558,9 @@ export class Replayer {
     this.#replay()
   }
 
-  /** Gives the function what needs no new step: the end of a scope, or its next record. */
+  /**
+   * Gives the function what it can get without a new step: the end of a `step.all` or `step.race`, or its next record.
+   */
   #replay(): void {
     const asked = this.#call.locations.endTurn()
     this.#match?.onTurn(asked)
@@ -569,7 +584,10 @@ export class Replayer {
     this.#afterReplay()
   }
 
-  /** What the function has read on its way to its end is not recorded. So another attempt sees that time has passed. */
+  /**
+   * Values that the function reads after its last step are not recorded, so that another attempt sees that time has
+   * passed.
+   */
   #recordReadings(): void {
     if (this.#pending.size === 0 || this.#isFinished) return
     const changed = this.#readings.takeChanged()
@@ -596,7 +614,10 @@ export class Replayer {
     this.#checkCode()
   }
 
-  /** Finds out which steps after a success are owed (`skipped-steps.ts`). Returns true if that ends the turn. */
+  /**
+   * Finds out which of the steps that a cancellation has skipped were meant as cleanups
+   * (`cancellation/skipped-steps.ts`). Returns true if that ends the turn.
+   */
   #settleDoubts(skipped: SkippedSteps): boolean {
     if (skipped.doubts.length === 0 || this.#requested !== undefined) return false
     const doubts = [...skipped.doubts]
@@ -617,7 +638,10 @@ export class Replayer {
     return true
   }
 
-  /** Perhaps nothing awaits the timer or the request, so a cancellation or a deadline ends the wait, and fails nothing. */
+  /**
+   * Whether a timer or a request of the returned function may still lead to a step. Perhaps nothing awaits it, so a
+   * cancellation or a deadline only ends this wait, and does not fail the run.
+   */
   get #mayGetLateStep(): boolean {
     const { mayHaveLateSteps, plainAwaits } = this.#call
     if (!mayHaveLateSteps || !plainAwaits.isWorking) return false
@@ -631,7 +655,7 @@ export class Replayer {
     this.#writer.flush()
   }
 
-  /** No record marks how far the function has to get for a step that was skipped. */
+  /** Whether working code may still reach a skipped step. No record says how far the function has to get for that. */
   get #mayReachSkippedStep(): boolean {
     const { plainAwaits, returned } = this.#call
     if (returned !== undefined || this.#writer.ledger?.skips.isEmpty !== false) return false
@@ -660,7 +684,10 @@ export class Replayer {
     this.#advance()
   }
 
-  /** See `passed-over.ts`. An added step that may have taken effect ends as any other, since it may need its undo. */
+  /**
+   * See `cancellation/passed-over.ts`. An added step that may have taken effect ends normally, since it may need its
+   * undo.
+   */
   #passOverAddedSteps(): boolean {
     if (!this.#isShielding || this.#recorded.unasked === undefined) return false
     const added = [...this.#live.waiting].filter(
@@ -675,7 +702,7 @@ export class Replayer {
   }
 
   /**
-   * As after a failure, the bodies that are under way get their grace, so that a retry does not repeat a success. Returns
+   * Aborts the running bodies, and gives them time to end, so that a retry does not repeat one that succeeds. Returns
    * whether all are recorded. If not, another turn follows.
    */
   #stopBodies(): boolean {
@@ -690,7 +717,10 @@ export class Replayer {
     return [...this.#live.running.keys()].every(({ branch }) => branch?.cancellation !== undefined)
   }
 
-  /** Ends the execution if a scope waits for withheld results, and no body would be lost. */
+  /**
+   * Ends the execution so that a replay can give a cancelled branch its results, unless that would lose a body's
+   * outcome.
+   */
   #replayWithResults(): boolean {
     const steps = this.#call.toDeliver
     if (steps === undefined || this.#live.isRunning) return false
@@ -705,7 +735,7 @@ export class Replayer {
     if (calls.length > 0) this.#pending.cancel(calls, 'Its run has failed.', false)
   }
 
-  /** The replay has got as far as it can, so the function has offered all its undos. */
+  /** Starts the undos that an operator has asked for. The replay has got as far as it can, so all undos are known. */
   #beginSettling(requested: RequestedUndos): void {
     const settling: Settling = { kind: 'settling', requested, before: this.#situation }
     // Unless the run has got to its undos, it may have been ended in the middle of a body.
@@ -725,7 +755,7 @@ export class Replayer {
     if (!requested.askNext(this.#call, this.#recorded)) this.#follow(afterRequestedUndos(before, requested))
   }
 
-  /** Whether the function has to get through a plain await before the next record. */
+  /** Whether the next record must wait, because the function is still awaiting something that is not a step. */
   #isBehindRecords(): boolean {
     const { next, isRepeatingExactly } = this.#recorded
     const { plainAwaits, progress, returned, mayHaveLateSteps } = this.#call
@@ -849,7 +879,10 @@ export class Replayer {
     return false
   }
 
-  /** While other bodies run, `#replayWithResults` would cut them off. So a rehearsal decides beforehand. */
+  /**
+   * Delivers a success in a cancelled branch, as its result or as the cancellation. `#replayWithResults` would
+   * interrupt other running bodies, so in that case a rehearsal decides beforehand.
+   */
   #deliverWithheld(step: PendingStep, outcome: Outcome): void {
     const rehearsals = this.#mayReplay() || this.#writer.kept === undefined ? undefined : this.#rehearsals
     const outcomes = [...this.#live.ended].flatMap(([each, ended]) => (each.branch === step.branch ? ended : []))
@@ -958,7 +991,10 @@ export class Replayer {
     return cleanup
   }
 
-  /** Otherwise a loop that catches every error would never end. */
+  /**
+   * Abandons a cancelled function that repeats its cancelled steps and then waits. A loop that catches every error
+   * would never end.
+   */
   #endsLoopAt(step: PendingStep): boolean {
     const repeated = this.#cleanup?.repeated
     if (repeated === undefined || hasEffect(step.identity) || isCleanup(step)) return false
@@ -1035,7 +1071,10 @@ export class Replayer {
     this.#turns.soon()
   }
 
-  /** A body that ignores its signal must not keep a run without a cleanup from ending. Returns true if that ends the turn. */
+  /**
+   * Ends a cancelled run that has no cleanup, even though a body ignores its signal. Returns true if that ends the
+   * turn.
+   */
   #leavesDeafBodies(): boolean {
     const bodies = this.#live.stoppingBodies
     if (this.#cleanup?.isOverdue !== true || bodies.length === 0 || this.#needsStoppingCode) return false
@@ -1121,7 +1160,7 @@ export class Replayer {
     return this.#residency.isDraining && request.type === 'step' && latest?.kind !== 'began'
   }
 
-  /** Every step has done what it can in this turn. */
+  /** Suspends, parks or keeps the run, once every step has done what it can in this turn. */
   #wait(wakeAtMs: number, nowMs: number, isBusy: boolean): void {
     const isIdle = !isBusy && this.#live.ended.size === 0
     if (!isBusy && this.#residency.isDraining) {
@@ -1240,7 +1279,10 @@ export class Replayer {
     else if (decision !== undefined) this.#end(decision)
   }
 
-  /** Unlike a failure, this undoes nothing, and the run goes on once its code has the class. */
+  /**
+   * Stops the run because its code lacks the class of a recorded error. Unlike a failure, this undoes nothing, and the
+   * run can go on once the code has the class.
+   */
   #stopForClass(doubt: string): void {
     const message = `The run ${JSON.stringify(this.#history.key)} ${doubt}`
     if (this.#thread.standIns === undefined) this.#end({ kind: 'stopped', entries: this.#writer.takeUnsent(), message })
@@ -1254,7 +1296,7 @@ export class Replayer {
     else this.#thread.standIns.onEnd({ kind: hasThrown ? 'threw early' : 'stopped', entries: [], message })
   }
 
-  /** The next execution begins with the whole journal. */
+  /** Ends this execution and asks for another at once, which replays the whole journal. */
   #executeAgain(): void {
     this.#end({ kind: 'again', entries: this.#writer.takeUnsent() })
   }

@@ -1,4 +1,7 @@
-/** Describes the end of an execution whose function has returned, has thrown, or does not fit its journal. */
+/**
+ * Writes the errors and warnings that are stored with a run when its function has returned, has thrown, or does not fit
+ * its journal. `execution-ending.ts` decides how the run ends, and this file explains that to the user.
+ */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
 import { withoutStack } from '../../base/thrown.ts'
@@ -14,7 +17,7 @@ import { labelOf, listOf } from './step-requests.ts'
 
 const remarkLengthMax = 1_000
 
-/** What the run reports as its problem after its end. */
+/** The warnings that an ended run shows as its `problem`, such as steps that its function did not await. */
 export function unfinishedOf(call: FunctionCall, hasSucceeded: boolean): string | undefined {
   const unawaited = hasSucceeded ? unawaitedOf(call) : undefined
   const sentences = [unawaited, ...call.remarksOnDiscarded(hasSucceeded), call.skipped?.problem].filter(
@@ -43,7 +46,9 @@ export function unfinishedOf(call: FunctionCall, hasSucceeded: boolean): string 
   return sentences.length === 0 ? undefined : sentences.join(' ')
 }
 
-/** A `receive` is left out: it drops nothing, since the messages that were not read are reported. */
+/**
+ * Lists the steps that the function did not await. A `receive` is left out, since unread messages are reported anyway.
+ */
 function unawaitedOf({ failed, pending }: FunctionCall): string | undefined {
   if (pending.size === 0 && failed.isEmpty) return undefined
   const fates = { step: 'was aborted', sleep: 'was cut short', call: 'goes on by itself' } as const

@@ -1,6 +1,6 @@
 /**
- * Lets the executions of a thread share a turn of its clock. That saves a timer for each, and their outcomes reach their
- * owners together, so that one claim follows them all.
+ * Lets several runs on one thread do their next piece of work in the same turn of the event loop. That saves a timer
+ * for each. Short jobs then also end together, so their worker can fill all the free slots with one claim.
  */
 import type { Clock } from '../../platform/clock.ts'
 

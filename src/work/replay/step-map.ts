@@ -1,5 +1,5 @@
 /**
- * `step.map`: one ordinary step for each item, of which only a few are pending at a time.
+ * `step.map`, which runs one ordinary step for each item of a list, with a limit on how many are pending at a time.
  *
  * The next item is asked for when an outcome is delivered, and a replay delivers them in the same order. Each step is
  * named after its index, so its key does not depend on that order or on the concurrency.
@@ -13,7 +13,7 @@ import { bodySourceKey, type StepContext, type StepMapOptions, type StepOptions,
 
 const hints = adviceFor('stepOptions')
 const concurrencyDefault = 10
-/** Every turn of the replayer looks at all pending steps. */
+/** The limit exists because every turn of the replayer looks at all pending steps. */
 const concurrencyMax = 1_000
 
 export interface Mapper {

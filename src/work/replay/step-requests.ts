@@ -1,5 +1,9 @@
 /**
- * Checks the calls of `step` and turns them into requests to the replayer.
+ * The methods of a run's `step`. Each checks its arguments, and turns the call into a `StepRequest`: a description of a
+ * callback to run, a sleep, a message to receive or a child run to start. `function-call.ts` then makes that a pending
+ * step.
+ *
+ * This file also builds the key of each step, which is the same in every attempt, and serves as an idempotency key.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
@@ -80,7 +84,7 @@ export interface BodyRequest {
   readonly drawToken?: () => string
   readonly cancellable: boolean
   readonly undo?: UndoRequests | undefined
-  /** If its body throws, the database has said whether it has taken effect. */
+  /** Set for `step.transaction`. If its body throws, the database has usually told us whether it has committed. */
   readonly isTransaction?: true
   readonly hasUndoTransaction?: true
   /** Set for an item of a `step.map`. */
@@ -136,7 +140,7 @@ export interface ScopeRequest {
 }
 
 export interface StepHandler {
-  /** The `step` has these three under symbols. */
+  /** Other code reads these three from the `step`, under symbols. */
   readonly onActivity: (activity: Activity) => void
   readonly replayer: HasOutput
   readonly tracker: RaceTracker
@@ -306,7 +310,10 @@ export function descendantPrefixesOf(runKey: string): string[] {
   return [...prefixes]
 }
 
-/** Tells the steps apart that await one shared child. It follows from the step's id, since a replay may ask in another order. */
+/**
+ * Distinguishes several steps that await one shared child. It is derived from the step's id, since a replay may ask in
+ * another order.
+ */
 export function callNumberOf(id: string): number {
   return 1 + Number.parseInt(sha256(toUtf8(id)).subarray(0, 6).toHex(), 16)
 }
@@ -321,7 +328,7 @@ export function listOf(labels: readonly string[], separator = ', '): string {
   return labels.slice(0, labelsShownMax).join(separator) + (more > 0 ? ` and ${more} more` : '')
 }
 
-/** The sentence about the messages with these names, for a run that has waited for another. Empty without any. */
+/** A sentence that lists a run's unread messages, for a run that has waited for another name. Empty if there are none. */
 export function unreadText(names: Iterable<string>): string {
   const quoted = [...new Set(names)].filter((name) => !isAnswerName(name)).map((name) => JSON.stringify(name))
   return quoted.length === 0 ? '' : `The run has unread messages: ${listOf(quoted)}.`

@@ -1,5 +1,11 @@
 /**
- * The type of `step`, and the variable in which the imported `step` finds the run that calls it.
+ * The public type of `step`, with its options, and the way in which code finds the run that it belongs to.
+ *
+ * A durable function wraps each piece of its work in a *step*. The step's outcome is recorded, so that the work is not
+ * repeated when the function is called again after a crash. The callback that does the work is the step's *body*.
+ *
+ * The second half of this file has the asynchronous context through which the imported `step`, `emit` and others find
+ * the current run. `step-requests.ts` implements the methods.
  */
 import { assert } from '../../base/assert.ts'
 import type { Redaction } from '../../base/redaction.ts'
@@ -331,7 +337,7 @@ export interface Step extends Foreign<'step'> {
   with(options: ChildOptions & Foreign<'startOptions'>): Pick<Step, 'call' | 'start'>
 }
 
-/** The scope of a step's body. */
+/** What the asynchronous context holds inside a step's body. */
 export class BodyScope {
   readonly name: string
   readonly context: StepContext
@@ -345,7 +351,7 @@ export class BodyScope {
   }
 }
 
-/** An AsyncLocalStorage. It holds the steps of the current run or, within a step's body, that attempt. */
+/** An AsyncLocalStorage. It holds the current run's `step` or, within a step's body, a `BodyScope`. */
 export interface StepScope {
   run<Result>(value: Step | BodyScope | undefined, work: () => Result): Result
   getStore(): Step | BodyScope | undefined
@@ -359,7 +365,10 @@ export interface SystemScope {
 
 export const systemScopeKey: unique symbol = Symbol.for('cardumen.job.system')
 export const stepScopeKey: unique symbol = Symbol.for('cardumen.step')
-/** On a function that wraps a body: that body, or the item of a `step.map` in a list. */
+/**
+ * A wrapper of a body has the original under this key, for hashing. For a `step.map`, it has the item, in a list of
+ * one.
+ */
 export const bodySourceKey: unique symbol = Symbol.for('cardumen.step.source')
 export type WithSource = ((context: StepContext) => unknown) & { [bodySourceKey]?: object }
 /** On a body whose entries get no hash of its text. */
@@ -399,17 +408,20 @@ interface SharedRun extends HasOutput {
   onHold?(hold: PlainHold): void
 }
 
-/** Undefined for a stand-in, such as a `step` that a test has made. */
+/** The run to which a `step` belongs. Undefined for a `step` that a test has made. */
 export function runOf(step: Step): SharedRun | undefined {
   return (step as { readonly [stepOutputKey]?: SharedRun })[stepOutputKey]
 }
 
-/** Lets the runs of this thread claim unhandled rejections from now on. */
+/** The key of a function that makes this thread offer unhandled rejections to its runs from then on. */
 export const interceptRejectionsKey: unique symbol = Symbol.for('cardumen.step.rejections')
 
-/** What the host does about code that works between steps. */
+/** What Node provides for watching the code between steps (`../node/run-activities.ts`). */
 export interface ActivityHost {
-  /** Reports the activities of this thread's runs from now on, and leads their times and random values through their readings. */
+  /**
+   * From now on, reports the timers and requests of this thread's runs, and records the times and random values that
+   * they read.
+   */
   observe(): void
   warn(message: string): void
 }
@@ -445,7 +457,7 @@ export function callingRunKey(): string | undefined {
   return typeof step === 'function' ? step.run.key : undefined
 }
 
-/** A run between two calls of `step.continueAs`. It is stored with the keys that the run uses. */
+/** Identifies a run between two calls of `step.continueAs`. It is stored with the keys that the run uses. */
 export type RunMention = readonly [key: string, startedAtMs: number, generation: number]
 
 /** The run whose function or step is the caller. */
@@ -457,7 +469,8 @@ export function callingRun(): RunMention | undefined {
 }
 
 /**
- * Call this before each write that a program asks for, unless its key lasts as long as the run: see `plain-effects.ts`.
+ * Refuses a write that a replay would repeat (`waiting/plain-effects.ts`). Call this before each write that a program
+ * asks for, unless its idempotency key is remembered for as long as the run exists.
  * @throws CardumenError `not-durable` between the steps of a run.
  */
 export function checkWrite(subject: string, method: string): void {
@@ -466,7 +479,8 @@ export function checkWrite(subject: string, method: string): void {
 }
 
 /**
- * Call this before a program takes a lock, and keep the result up to date.
+ * Tells the current run that its function is taking a lock. Call this before the request, and keep the result up to
+ * date.
  * @throws CardumenError `not-durable` while a step is pending.
  */
 export function beginHold(kind: string, target: unknown): PlainHold {

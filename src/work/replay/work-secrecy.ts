@@ -1,4 +1,7 @@
-/** What the options `redact` and `logs` of a work mean for the thread that executes its runs. */
+/**
+ * Passes two options of `defineWork` to the thread that executes its runs. `redact` is a hook that removes secrets from
+ * errors and log lines before they are stored, and `logs: false` stores no lines at all.
+ */
 import { type Redact, Redaction } from '../../base/redaction.ts'
 import { outsideSteps } from './step.ts'
 
@@ -14,6 +17,7 @@ export function secrecyOf(options: {
   readonly logs?: boolean | undefined
 }): Secrecy {
   const { redact, logs } = options
-  // A replay calls the hook less often, so the times and random values that it reads must not be those of the run.
+  // A replay calls the hook less often, so the times and random values that the hook reads must not be recorded for the
+  // run.
   return { redaction: redact && new Redaction((text, context) => outsideSteps(() => redact(text, context))), logs }
 }

@@ -1,11 +1,13 @@
 /**
- * An execution inside `middleware.execution`, for a worker and for a test.
+ * Runs one execution of a durable function inside the program's `middleware.execution`, on a worker or in a test.
  *
- * A middleware fails closed. The function is called only through its `next`, and the end is reported only when the middleware
- * has ended too, so that its error can still fail the attempt.
+ * The function is called only if the middleware calls `next`, so a middleware that fails also keeps the function from
+ * running. The end is reported to the run's owner only when the middleware has ended too, so that its error can still
+ * fail the attempt.
  *
- * A middleware sees a failure only after the replayer has decided whether to undo. If it makes the failure final, the run is
- * replayed once more for its undos. That is not stored: after a crash, the replay fails alike, and the middleware answers again.
+ * A middleware sees a failure only after the replayer has decided whether to undo the run's steps. If it then makes the
+ * failure final, the run is replayed once more to run those undos. That decision is not stored: after a crash, the
+ * replay fails in the same way, and the middleware decides again.
  */
 import { decodeCopy } from '../../base/codec/codec.ts'
 import { isError } from '../../base/thrown.ts'
@@ -21,7 +23,7 @@ import { StepErrors } from './values/step-errors.ts'
 import { type StepWrapper, withSystem, type WorkRun } from './step.ts'
 import { type ExecutionState, type Middleware, nextNotCalled, wrapBody } from './middleware.ts'
 
-/** A cancellation or a hook waits this long for the context of a wrapper. */
+/** A cancellation or a hook waits this long for the middleware, and then goes on without it. */
 export const wrapperMsMax = 30_000
 
 export type Executing = Pick<Replayer, 'start' | 'onMessage' | 'close' | 'output' | 'step'>
@@ -32,7 +34,7 @@ export interface Wrapping {
   readonly middleware: Middleware | undefined
   /** Called in the wrapper's context, before the function. */
   readonly onEntered?: (() => void) | undefined
-  /** The wrapper has thrown an error that does not become the outcome. */
+  /** Called when the middleware has thrown an error that does not become the run's outcome. */
   onIgnored?(error: unknown): void
 }
 
@@ -42,7 +44,8 @@ export function wrapExecution(wrapping: Wrapping, history: RunHistory, plain: Re
   if (!isWrapped && middleware?.step === undefined) return create(history, plain)
   const wrapStep: StepWrapper = (name, { key, attempt }, body) =>
     wrapBody('step', (next) => middleware?.step?.({ name, key, attempt, run }, next), body)
-  // A warm run would continue in the context of an earlier execution, and comes without its arguments.
+  // Do not keep the function in memory between executions. It would continue in the context of the earlier one, and its
+  // next execution would come without the arguments that the middleware gets.
   const cold = { ...plain, warmRuns: undefined }
   const thread = middleware?.step === undefined ? cold : { ...cold, wrapStep }
   return isWrapped ? new WrappedExecution(wrapping, history, thread, create) : create(history, thread)
@@ -55,7 +58,10 @@ class WrappedExecution implements Executing {
   readonly #inner: Executing
   /** What `next` returns. */
   readonly #executed = Promise.withResolvers<ExecutionState>()
-  /** A replayer must take no turn before its function is called. Undefined from then on. */
+  /**
+   * The owner's messages, held back because a replayer must not act before its function is called. Undefined after
+   * that.
+   */
   #held: ToReplayer[] | undefined = []
   #innerEnd: ReplayEnd | undefined
   /** The error with which `next` has rejected. */
@@ -179,13 +185,16 @@ class WrappedExecution implements Executing {
     else this.#end(replaced)
   }
 
-  /** A failure keeps its own error, and a cleanup goes on. */
+  /** Whether an error of the middleware replaces this end. It replaces neither a failure nor a cleanup in progress. */
   #mayStillFail(end: ReplayEnd): boolean {
     if (end.kind === 'suspended') return this.#cancelReason === undefined
     return end.kind === 'continued' || (end.kind === 'done' && end.isUndoOnly !== true)
   }
 
-  /** Call this while only the wrapper is at work. If it hangs, it must not keep the run from ending. */
+  /**
+   * Starts a time limit, so that a hanging middleware cannot keep the run from ending. Call this while only it is
+   * running.
+   */
   #limitWrapper(): void {
     if (this.#isClosed) return
     const { key, attemptLimit, isUntouched } = this.#history

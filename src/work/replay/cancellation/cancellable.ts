@@ -1,10 +1,13 @@
-/** What a run and a branch have in common: each is cancelled once, and has a signal that says so. */
+/**
+ * The state of cancellation that a run and a branch of `step.all` or `step.race` have in common. Each is cancelled at
+ * most once, and its code learns of that from its steps or from `step.signal`.
+ */
 import { type Signal, type SignalSource, signalSource } from '../../../base/signal.ts'
 
 export interface Cancellable {
   /** Set once the run or branch has been cancelled. */
   cancellation?: Error
-  /** Its latest step has succeeded despite the cancellation, so its code may still pass a point of no return. */
+  /** Its latest step has succeeded despite the cancellation, so its code may still call `step.pointOfNoReturn`. */
   hasLateSuccess?: boolean
   /** Whether its latest cancelled or refused step has thrown. Unset until such a step has settled. */
   wasTold?: boolean
@@ -12,7 +15,7 @@ export interface Cancellable {
   source?: SignalSource
 }
 
-/** Returns whether this has aborted a signal, to which code may react. */
+/** Cancels the run or branch. Returns whether that has aborted a signal, to which its code may react. */
 export function markCancelled(cancellable: Cancellable, error: Error): boolean {
   if (cancellable.cancellation !== undefined) return false
   cancellable.cancellation = error

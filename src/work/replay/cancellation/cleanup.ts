@@ -1,4 +1,11 @@
-/** Tracks what a function does after it has been cancelled. */
+/**
+ * Watches a durable function from the moment at which it gets its cancellation.
+ *
+ * The function may then still take steps to clean up, but only after the cancelled steps have stopped. This class notes
+ * those further steps, from which it is later decided whether a retry is safe. It also reports two problems to the
+ * run's owner: cancelled code that does not stop, and a loop that catches the cancellation and asks for the same step
+ * again.
+ */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import type { StepIdentity } from '../../model/journal.ts'
 import { hasEffect } from '../../journal/entries.ts'
@@ -6,14 +13,16 @@ import type { Located } from '../changed-code/step-locations.ts'
 import { labelOf, listOf } from '../step-requests.ts'
 
 /**
- * The time that aborted code gets to end. After that, a cancelled run reports the code as a problem, or ends without
- * waiting if nothing depends on the code.
+ * The *grace period*: the time that aborted code gets to end. After that, a cancelled run reports the code as a
+ * problem, or ends without waiting if nothing depends on the code.
  */
 export const graceMs = 5_000
 const repetitionsReported = 10
 
 export class Cleanup {
-  /** The first of the cancelled steps that the function has asked for again. Only plain cleanups can do that. */
+  /**
+   * The first of the cancelled steps that the function has asked for again. Only older runs can (`plain-cleanups.ts`).
+   */
   repeated: StepIdentity | undefined
   /** How many steps the function had asked for when it was cancelled. */
   readonly from: number
@@ -21,7 +30,7 @@ export class Cleanup {
   firstEffect: StepIdentity | undefined
   /** The steps of `step.cleanup` since the cancellation. */
   readonly steps: Located[] = []
-  /** `overdue`: the cancelled code has used up its grace. `reported`: the run's owner has been told so. */
+  /** `overdue`: the grace period of the cancelled code is over. `reported`: the run's owner has been told so. */
   #stopping: 'due' | 'overdue' | 'reported' | 'over' = 'due'
   #repetitions = 0
   readonly close: Cancel

@@ -1,8 +1,12 @@
 /**
- * The undos that a call of the function offers, and what has built on their steps. A replay builds this again;
- * `../../journal/undo-ledger.ts` reads the part that is stored.
+ * Keeps the list of steps that can be undone if a run fails or is cancelled, and of the later steps that depend on
+ * them.
  *
- * An undo is a step of its own, whose entries name the step that it undoes. A retry drops the records of both.
+ * An *undo* is a callback that a program gives to a step in order to reverse it, like a compensation in a saga. A
+ * callback cannot be stored, so each replay builds this list again as the function asks for its steps: the code
+ * *offers* the undos. `../../journal/undo-ledger.ts` reads from the journal which of them are still to run.
+ *
+ * An undo runs as a step of its own, whose entries name the step that it undoes. A retry drops the records of both.
  */
 import type { StepIdentity, UndoNote } from '../../model/journal.ts'
 import {
@@ -43,13 +47,13 @@ export class Undos implements UndoneSteps {
   readonly offered = new Map<string, Undoable>()
   readonly undone = new Map<Undoable, number>()
   readonly followers = new Map<string, Follower>()
-  /** In the order of their outcomes. */
+  /** The undos that have not begun, in the order of their steps' outcomes. */
   #open: Undoable[] = []
-  /** The steps that the journal lists, and that this code cannot undo. */
+  /** The steps that need an undo according to the journal, and for which this code has none. */
   #unoffered: StepEffect[] = []
   /** The steps with an unknown outcome from before a point of no return. Only an operator runs their undos. */
   readonly #leftToOperator = new Set<StepEffect>()
-  /** These wait until the code has been found to fit the journal. */
+  /** Notes for the journal. They are written only once the code has been found to fit it. */
   readonly #notes = new Map<StepIdentity, Set<UndoNote>>()
   readonly #writer: JournalWriter
   readonly #call: UndoneCall
@@ -92,7 +96,7 @@ export class Undos implements UndoneSteps {
     if (!isRecorded && (ledger?.get(step.id)?.reason ?? 'child') === 'child') this.#note(step.identity, 'open')
   }
 
-  /** A point of no return in `branch`. The branches beside it keep their undos. */
+  /** Drops the undos for a `step.pointOfNoReturn` in `branch`. The branches beside it keep theirs. */
   drop(branch: Branch | undefined): void {
     const stays = ({ step }: StepEffect): boolean =>
       areSiblings(step.branch, branch) || this.#call.hasRecordedUndo(step.id)
@@ -123,9 +127,10 @@ export class Undos implements UndoneSteps {
   }
 
   /**
-   * The next undo of branches that have failed or lost. After the last, their steps without one are noted as due.
+   * The next undo for branches that have failed or lost a race. After the last, their steps that lack one are noted as
+   * due.
    * @param from - how many steps the function had asked for before it entered these branches.
-   * @param mayAddSteps - if false, the scope ends without the undos that the code which ran its steps has lacked.
+   * @param mayAddSteps - if false, undos are skipped which the code that ran these steps did not have.
    */
   nextIn(branches: ReadonlySet<Branch>, from: number, mayAddSteps: boolean): Undoable | undefined {
     const { ledger } = this.#writer
@@ -147,7 +152,10 @@ export class Undos implements UndoneSteps {
     return undefined
   }
 
-  /** The records of a race's losers stay in a retry, and would decide the race if the winner's steps had to run again. */
+  /**
+   * Marks the winner's steps as fixed. A retry keeps the losers' records, which would win if those steps had to run
+   * again.
+   */
   onWon(winner: Branch): void {
     for (const undoable of this.#open)
       if (undoable.step.branch?.lineage.includes(winner) === true) undoable.isFixed = true
@@ -157,7 +165,8 @@ export class Undos implements UndoneSteps {
   onUndoing(undoable: Undoable, askedCount: number, isLoser: boolean): void {
     this.#open.splice(this.#open.lastIndexOf(undoable), 1)
     this.setKept(undoable.step, false)
-    // An overdue step stays owed under its key, so it must stop a retry that would give it another.
+    // An overdue step may still need its undo under its present key, so it must block a retry that would give it
+    // another.
     if (!isLoser || this.#writer.ledger?.overdue.has(undoable.step.id) === true) this.undone.set(undoable, askedCount)
   }
 
@@ -180,7 +189,10 @@ export class Undos implements UndoneSteps {
     this.setKept(undoable.step, true)
   }
 
-  /** Takes in the undos that were not replayed: those at the run's end, and these, which an operator has asked for since. */
+  /**
+   * Accounts for undos that were not replayed: those at the run's end, and `ids`, which an operator has asked for
+   * since.
+   */
   onRepeated(ids: ReadonlySet<string>, askedCount: number): void {
     const open = new Set(this.#open)
     for (const [id, undoable] of [...this.offered].reverse()) {

@@ -1,6 +1,9 @@
 /**
- * A cancelled run must reach its records, or it would miss the undos and cleanups that belong to them. But it must not begin a
- * step that changed code has added before those records. So it passes over such a step, and the function gets this result.
+ * Handles a step that a new release has added to a function, when the function's run is cancelled.
+ *
+ * The cancelled run must replay all its records, or it would miss the undos and cleanups that belong to them. But it
+ * must not begin new work, such as an added step that comes before those records. So it *passes over* that step, and
+ * the function gets a placeholder instead of a result, which throws this error when it is used.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { StepIdentity } from '../../model/journal.ts'
@@ -11,7 +14,10 @@ export function passedOverError(step: StepIdentity): CardumenError {
   return new CardumenError('cancelled', message, { executed: 'no' })
 }
 
-/** Has every field, and throws when it is converted, listed or called. So no cleanup sends an invented value to another system. */
+/**
+ * The placeholder. Any field can be read, but converting, listing or calling it throws, so no cleanup can send it
+ * anywhere.
+ */
 export function absentResultOf(step: StepIdentity): unknown {
   const refuse = (): never => {
     throw passedOverError(step)

@@ -1,8 +1,10 @@
 /**
- * Serves older runs (`RunHistory.hasPlainCleanups`), whose cleanups may be plain steps in `catch` or `finally`.
+ * Keeps the earlier rules of cancellation for runs that were started under them (`RunHistory.hasPlainCleanups`).
  *
- * Any step after a cancellation runs there. Cancelled code must therefore get an error before its next step, even from a body
- * that has succeeded (`abort` in `live-steps.ts`), and `Cleanup.repeated` ends a loop that swallows that error.
+ * In a new run, only the steps in `step.cleanup` begin after a cancellation. In these older runs any step does, because
+ * a cleanup may be a *plain* step in `catch` or `finally`. Cancelled code must therefore get an error before its next
+ * step, or it would just continue its work. That holds even if its last step has succeeded (`abort` in
+ * `../live-steps.ts`). `Cleanup.repeated` ends a loop that swallows the error.
  */
 import type { Branch } from '../live-steps.ts'
 

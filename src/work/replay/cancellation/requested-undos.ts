@@ -1,4 +1,10 @@
-/** An execution of an ended run that only runs the undos, or the skipped step, that an operator has asked for. */
+/**
+ * Runs undos for an operator after a run has ended.
+ *
+ * An *undo* is a callback that reverses a step. If one has failed or could not run, an operator can ask for it again,
+ * or for a step that a cancellation has skipped. The run is then replayed so that its function provides those
+ * callbacks, and this class starts them one at a time, latest first. The run keeps its outcome.
+ */
 import type { Entry, RunHistory, StepEntry } from '../../model/journal.ts'
 import { identityOf, idOf } from '../../journal/entries.ts'
 import { recordsInForce, sinceRetry } from '../../journal/retried-records.ts'
@@ -14,7 +20,7 @@ export class RequestedUndos {
   readonly #ledger: UndoLedger
   /** The id of the skipped step that this execution has begun. */
   #chosenId: string | undefined
-  /** Oldest first. */
+  /** The ids whose undos have not been started yet, oldest first. */
   readonly #left: string[]
   /** By the id of the undone step. An undo keeps its occurrence, and so its key. */
   readonly #occurrences = new Map<string, number>()

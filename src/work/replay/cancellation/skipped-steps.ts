@@ -1,11 +1,15 @@
 /**
- * The steps that a cancellation has refused. One of them may be a refund that its author has not put in `step.cleanup`.
+ * Keeps track of the steps that did not begin because their run or branch was cancelled. One of them may be a refund
+ * that its author forgot to put in `step.cleanup`. The run then *owes* that step: it is noted in the journal, and an
+ * operator can run or waive it (`../../journal/skip-ledger.ts`).
  *
- * Code that knows of its cancellation asks for a step only in reaction, as in `catch`. The run owes such a step
- * (`../../journal/skip-ledger.ts`). Code whose body has just succeeded does not know. Its next step may be ordinary work, or be
- * in a `finally`. A rehearsal tells which (`reactionsAmong`), and a replay finds the answer in the journal. The run's error names
- * the ordinary work. So it does a receive, since a run that has ended takes no message. A sleep is owed although it has no
- * effect, because a refund may come after it.
+ * The difficulty is to tell such a step from ordinary work. Code that has seen its cancellation asks for a step only as
+ * a *reaction*, as in `catch`, so that step is owed. Code whose last step has just succeeded has not seen it. Its next
+ * step may be ordinary work, or be in a `finally`, and so is in *doubt*. A trial replay decides that (`reactionsAmong`
+ * in `../changed-code/rehearsal.ts`), and later replays find the answer in the journal.
+ *
+ * Ordinary work is only named in the run's error. So is a `receive`, since a run that has ended takes no message. A
+ * sleep is owed although it has no effect, because a refund may come after it.
  */
 import type { StepIdentity } from '../../model/journal.ts'
 import { idOf } from '../../journal/entries.ts'
@@ -62,7 +66,8 @@ export class SkippedSteps {
     const mayBeOwed = step.type !== 'receive'
     const isReaction = mayBeOwed && knowsOfCancellation(cancelled)
     if (mayBeOwed) this.#counts.set(name, count + 1)
-    // The refusal tells the code, but only after the steps that it asks for together with this one.
+    // The rejection informs the code of its cancellation, but only after the steps that it asks for together with this
+    // one.
     if (!isReaction) void Promise.resolve().then(() => (cancelled.wasTold = true))
     if (isReaction || this.#isNoted(identity)) {
       this.#owe(identity, request, false)
@@ -75,8 +80,9 @@ export class SkippedSteps {
   }
 
   /**
-   * Takes a body that is pending when the run is cancelled. It keeps its key, since a crash may have hidden an attempt.
-   * @param hasBegun - a replay cannot tell that once the step has an outcome, and relies on the note.
+   * Adds a step that is pending when the run is cancelled. It keeps its key, since a crash may have hidden an attempt.
+   * @param hasBegun - whether its body has begun. A replay cannot tell that once the step has an outcome, and uses the
+   * note.
    */
   addPending(step: StepIdentity, request: StepRequest, hasBegun: boolean): void {
     if (this.#isNoted(step)) this.#owe(step, request, true)

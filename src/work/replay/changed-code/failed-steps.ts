@@ -1,4 +1,10 @@
-/** Collects the failures of a call of the function, and the steps that have followed them, for the judge. */
+/**
+ * Collects the steps that have failed in one call of a durable function, and the steps that came after them.
+ *
+ * If the function throws, the *judge* (`../../journal/journal-judge.ts`) uses these to decide which steps another
+ * attempt must repeat, and whether that is safe. It may not be, if the function has reacted to a failure with a step
+ * that undid earlier work.
+ */
 import type { StepIdentity } from '../../model/journal.ts'
 import type { AskedStep, EndedStep, FailedStep, Failure } from '../../journal/dependencies.ts'
 import { hasEffect } from '../../journal/entries.ts'
@@ -7,7 +13,7 @@ import { hasLost, mayHaveLost, type TrackedStep } from '../waiting/races.ts'
 
 interface TrackedFailure extends Omit<FailedStep, 'isOpen'> {
   readonly tracked: TrackedStep
-  /** The function had returned, or a scope has dropped the error. */
+  /** The function had already returned, or a `step.all` or `step.race` has discarded the error. */
   isDropped: boolean
   /** The function has reacted to it with another step. */
   isAnswered: boolean
@@ -85,8 +91,8 @@ export class FailedSteps {
   }
 
   /**
-   * The failures that concurrent branches may have outlived. Only a replay without their outcomes can tell whether the later
-   * steps depend on them. Empty if the order of events is enough.
+   * The failures for which it is unclear whether the later steps were reactions, or belong to concurrent branches. Only
+   * a replay without these outcomes can tell. Empty if the order of events is enough.
    */
   inDoubt(cause: StepIdentity | undefined, askedCount: number): StepIdentity[] {
     const own = this.#failures.find(({ identity }) => identity === cause)

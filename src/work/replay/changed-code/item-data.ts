@@ -1,8 +1,10 @@
 /**
- * Reduces an item of `step.map` that cannot be stored to the data by which it differs from other items.
+ * Extracts the data that identifies an item of `step.map`, for items that cannot be encoded as they are. A hash of that
+ * data is recorded with the item's step, so that a replay notices if the list has changed.
  *
- * An item may refer to a client or a connection, whose state is another in each replay. So an instance counts with its
- * `toJSON` or its public fields, and an instance inside another only with its `toJSON`. Hashes of the result are stored.
+ * An item may refer to a client or a connection, whose state differs in each replay. So an instance of a class is
+ * represented by its `toJSON` or its public fields, and an instance inside another only by its `toJSON`. The hashes are
+ * stored, so these rules must not change.
  */
 import { isBareInstance } from '../../../base/codec/bare-instances.ts'
 import { isRefusedName, kindOf } from '../../../base/codec/sendable.ts'

@@ -1,12 +1,15 @@
-/** The answers of `step.patched`, and the first of `step.now`.
+/**
+ * Remembers the answers of `step.patched`, with which changed code asks whether a run should take its new path, as with
+ * `patched` in Temporal. A run must get the same answer in every replay. The first answer of `step.now` is kept in the
+ * same way.
  *
- * An answer has no entry of its own: it is a field of the next entry, which code without the call
- * ignores. No body of a new path begins before that entry is durable.
+ * An answer has no journal entry of its own. It is a field of the next entry, so code that no longer makes the call can
+ * ignore it. No step of a new path begins before that entry is committed.
  */
 import type { Entry, Patch } from '../../model/journal.ts'
 import type { JournalWriter } from '../journal-writer.ts'
 
-/** `step.patched` refuses this name. */
+/** The time is stored as a patch with this name, which `step.patched` refuses. */
 const clockName = ''
 
 interface Known {
@@ -16,7 +19,9 @@ interface Known {
 }
 
 export class Patches {
-  /** Set from a call until the function can have its answer, if older entries were written without that call. */
+  /**
+   * The name of a patch that older entries were written without, from its call until the function can have its answer.
+   */
   openName: string | undefined
 
   readonly #known = new Map<string, Known>()

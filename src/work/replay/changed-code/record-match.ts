@@ -1,15 +1,19 @@
 /**
- * Decides whether each step gets its own record of a journal, and gives the reason if that is in doubt.
+ * Checks during a replay that each step gets its own record from the journal, and not that of another step. This
+ * matters when a new release has inserted, removed or moved steps while the run was waiting. If a match is in doubt,
+ * the run does not go on, and this file gives the reason.
  *
- * A record belongs to the step with its name and count. That is certain for a name that occurs once. The counts of a
- * repeated name shift when code is inserted, removed or moved, so such a step must also be asked for in its recorded location:
- * after the same outcome, and together with as many of its name. An inserted step is no outcome in this sense: what follows
- * it has its anchor, the last outcome before it that both versions know.
+ * A record belongs to the step with the same name and count. That is certain for a name that occurs once. The counts of
+ * a repeated name shift when the code changes, so such a step must also be asked for in its recorded *location*: after
+ * the same outcome, and together with as many steps of its name. The outcome of an inserted step does not count for
+ * this. What follows it is located by its *anchor*, the last outcome before it that both versions of the code know.
  *
- * The same code is only checked for other items, and for bodies and calls that have changed places. After a retry the function
- * takes another path than its cleanup did, so of the records from that cleanup on, only the items are compared.
+ * Unchanged code is checked only for other items in a `step.map`, and for bodies and calls that have changed places.
+ * After a retry, the function takes another path than its cleanup did, so from that cleanup's records on, only the
+ * items are compared.
  *
- * The function may have seen a wrong record by the time of a verdict. That is harmless, because verdicts come before it acts.
+ * The function may already have seen a wrong record when the mismatch is found. That is harmless, because it is found
+ * before any new step begins.
  */
 import type { CodeRelation, StepEntry, StepIdentity } from '../../model/journal.ts'
 import { cancellationId, idOf } from '../../journal/entries.ts'
@@ -23,7 +27,7 @@ import { labelOf } from '../step-requests.ts'
 /** A step, and the sentence that says what is wrong with its record. */
 export interface Mismatch {
   readonly step: StepIdentity
-  /** Undefined if the function only does not ask for it. */
+  /** Undefined if the only problem is that the function does not ask for the step. */
   readonly doubt?: string
 }
 
@@ -93,7 +97,7 @@ export class RecordMatch {
       this.#doubt(identity, `step.patched "${patch}" holds up only some of the branches that ask for this name`)
   }
 
-  /** Judges the steps that one outcome has set off. */
+  /** Compares the steps that the function has asked for after one outcome with their records. */
   onTurn(steps: readonly PendingStep[]): void {
     for (const step of steps) {
       const { id, identity } = step
@@ -135,7 +139,7 @@ export class RecordMatch {
     return isOwed || this.#insertedNames.has(identity.name) ? first.step : undefined
   }
 
-  /** Call this when nothing more can be replayed, before any step is executed. Returns why none may be. */
+  /** Call this when nothing more can be replayed, before any step is executed. Returns a mismatch if none may be. */
   beforeSteps(pending: Iterable<PendingStep>, patches: Patches | undefined): Mismatch | undefined {
     const { unasked } = this.#recorded
     if (unasked !== undefined && this.#code !== 'same') {
@@ -256,7 +260,7 @@ export class RecordMatch {
     return entry.hash !== undefined && entry.hash !== location.hash
   }
 
-  /** A body or a call may change, but must not turn up under the count of another. */
+  /** The body or the call of a step may be edited, but must not match the record of another step with the same name. */
   #compareHash(step: PendingStep, entry: StepEntry | undefined): void {
     if (entry === undefined && this.#reassigned.size === 0) return
     const { identity, location } = step

@@ -1,9 +1,14 @@
 /**
- * Replays a journal on a second call of the function, and executes no step. A run does this before changed code acts, and
- * `cardumen work check` before that code is deployed.
+ * A *rehearsal* is a trial replay: it calls a run's function a second time against its journal, and executes no step.
+ * It shows what the function would do, without any effect.
+ *
+ * The main use is to check that changed code still reaches all the records of a run. The run does that before the new
+ * code may execute a step, and `cardumen work check` does it before a deployment. The replayer also rehearses with
+ * altered journals, for example to learn whether a step depends on an earlier failure.
  *
  * The function cannot get past a new step without a result, and a renamed step looks like a new one until the function
- * ends. So new steps get stand-ins, one kind after the other, and the journal fits if any leads to all its records.
+ * ends. So new steps get invented results, called *stand-ins*. Several kinds are tried, and the journal fits if any of
+ * them leads to all its records.
  */
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { messageOf } from '../../../base/thrown.ts'
@@ -37,7 +42,7 @@ export interface Fit {
   readonly stepsAhead: readonly StepIdentity[]
 }
 
-/** What a replayer asks instead of executing steps. */
+/** What a replayer calls in a rehearsal, instead of executing steps. */
 export interface StandIns {
   /** Nothing more can be replayed. Returns the steps that are to end now. */
   onStandstill(waiting: readonly PendingStep[], isComplete: boolean): readonly PendingStep[]
@@ -51,7 +56,7 @@ export interface StandIns {
   onEnd(end: Replay['end']): void
 }
 
-/** One run and its function. */
+/** What a rehearsal needs: the history of one run, and a way to call its function. */
 export interface Stage {
   readonly history: Pick<
     RunHistory,
@@ -63,7 +68,10 @@ export interface Stage {
 }
 
 interface Replay extends Fit {
-  /** `complete`: the function has asked for all records. `stuck`: it awaits something else, or takes no end of steps. */
+  /**
+   * `complete`: the function has asked for all records. `stuck`: it awaits something else, or asks for endless new
+   * steps.
+   */
   readonly end: ReplayEnd | 'complete' | 'stuck' | { readonly kind: 'threw early'; readonly message: string }
   readonly firstStandIn: StepIdentity | undefined
   readonly withheld: readonly PendingStep[]
@@ -155,7 +163,7 @@ export class Rehearsals {
 /** Resolves to the new steps through which the function reaches all its records, or to why it does not. */
 export async function rehearse(stage: Stage): Promise<Fit | Incompatibility> {
   const { key, journal, code: relation } = stage.history
-  // New steps need a replay that lets them pass, which that of the same or older code does not.
+  // Replay as if the code had changed, since a replay of the same or of older code refuses new steps.
   const code = relation === 'same' || relation === 'unknown' ? 'unknown' : 'changed'
   const found: Incompatibility[] = []
   for (const value of [undefined, true, 1, anything()]) {
@@ -169,7 +177,7 @@ export async function rehearse(stage: Stage): Promise<Fit | Incompatibility> {
 }
 
 /**
- * The added steps that the run would execute after their time. A cancelled run passes over them.
+ * The added steps that the run would execute although it has already passed their place. A cancelled run skips them.
  * @param isAsleep - the earlier code had no step left to begin, so a step beside its waits is added too.
  */
 export function lateStepsOf(
@@ -194,7 +202,7 @@ export async function stepsSkippedByCancellation(stage: Stage): Promise<readonly
   return [...(await reactionsAmong(doubts, asNew)).map(({ step }) => step), ...skipped]
 }
 
-/** It rejects all pending steps at once. */
+/** An entry for a cancellation that rejects all pending steps at once. */
 function cancellationAt(atMs: number): Entry {
   return { kind: 'cancelled', atMs, reason: 'cancelled', children: [] }
 }
@@ -325,7 +333,10 @@ function replayWith(
   return promise
 }
 
-/** Has every field and method, and is empty as a list or a text. It throws at last, since a loop over it may have no end. */
+/**
+ * A stand-in that has every field and method, and is empty as a list or a text. It throws after many uses, to end a
+ * loop.
+ */
 function anything(): unknown {
   let uses = 0
   const proxy: unknown = new Proxy(() => undefined, {

@@ -1,6 +1,7 @@
 /**
- * Notes where the function asks for each step. The note is stored with the step's entries, so that after a change of code
- * `record-match.ts` can tell the steps of one name apart.
+ * Notes the *location* of each step that a durable function asks for: the outcome after which it came, and a hash of
+ * its callback or of its item in a `step.map`. The location is stored with the step's journal entries. After a change
+ * of code, `record-match.ts` uses it to tell steps of the same name apart.
  */
 import { unmarked } from '../../../base/codec/buffer-marks.ts'
 import { encodeWithin } from '../../../base/codec/codec.ts'
@@ -33,7 +34,7 @@ export class StepLocations<Step extends Located> {
   /** How often it has asked for each name. */
   readonly #counts = new Map<string, number>()
   #turn: Step[] | undefined
-  /** By the family and hash of an edited body: the hash that the journal has for it. */
+  /** For each body that was edited, by `hashKeyOf` its new hash: the hash that the journal has for it. */
   #recordedHashes: Map<string, number> | undefined
 
   /** This is also the occurrence of the next step of that name. */
@@ -87,7 +88,7 @@ export class StepLocations<Step extends Located> {
   }
 }
 
-/** The items of one `step.map` are a family. */
+/** Combines a hash with a step's name. The index is removed, so that all items of one `step.map` count as one name. */
 export function hashKeyOf({ name }: StepIdentity, hash: number | undefined): string {
   return `${hash} ${name.replace(/\.\d+$/, '')}`
 }
@@ -116,7 +117,7 @@ function fieldTextOf(value: unknown): string {
   return typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean' ? String(value) : ''
 }
 
-/** For a child it is not stored, since the entry has the call itself. */
+/** The hash of a child's function and arguments. It is not stored, since the child's entry has the call itself. */
 export function hashOfCall({ functionName, value }: { functionName: string; value: Uint8Array }): number {
   const bytes = comparableForm(value)
   return hashOf(`${functionName} ${bytes.length} ${bytes.subarray(0, bytesHashedMax).join()}`)

@@ -1,4 +1,7 @@
-/** The table in which `receipts.ts` writes, and which an erasure reads. */
+/**
+ * The table that `step.transaction` creates in the program's own database. Each row is a *receipt*, which holds the
+ * result of a step that has committed. `receipts.ts` writes them, and erasing a run's data has to find them too.
+ */
 import type { Query } from '../../../platform/sql-libraries.ts'
 
 export const receiptTable = 'cardumen_steps.receipts'

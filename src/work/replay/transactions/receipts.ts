@@ -1,9 +1,14 @@
 /**
- * One attempt of `step.transaction`. The program's transaction also writes a *receipt* with the step's result, in a table of
- * the program's database. The journal follows as for any step, so the engine takes no part, and may be of any kind.
+ * Runs one attempt of `step.transaction`, whose writes to the program's PostgreSQL database must happen exactly once.
  *
- * The receipt is written first, so an attempt waits for the open transaction of an earlier one, and then returns its result.
- * After a failure, a receipt without a result keeps out the attempts of former owners, whose fence is lower.
+ * A crash can come between the commit in that database and the entry in the run's journal, and the step then runs
+ * again. So the program's transaction also writes a *receipt*, a row with the step's result. A later attempt finds the
+ * receipt, and returns that result instead of repeating the writes. The journal is written afterwards as for any step,
+ * so this works with every engine.
+ *
+ * The receipt's row is inserted first, so an attempt blocks on the open transaction of an earlier one. After a failure,
+ * a receipt without a result is committed. It has the *fence* of the run's current owner, a number that grows with each
+ * new owner, and so keeps former owners from committing late.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { CardumenError, isCardumenError } from '../../../base/cardumen-error.ts'
@@ -33,7 +38,10 @@ const claimSql = `insert into ${table} as receipt (id, system, run, fence) value
 /** Settings that a body may change and that affect our statements. Setting `session_authorization` resets `role`. */
 const identity = ['session_authorization', 'role', 'search_path']
 const readIdentity = identity.map((name, index) => `current_setting('${name}') as was${index}`).join(', ')
-/** An owner that is stopped in its transaction holds up its successor for this long, unless the database has its own limit. */
+/**
+ * A worker that is frozen inside its transaction blocks the run's next owner for this long, unless the database has its
+ * own limit.
+ */
 const idleMsDefault = 60_000
 const idleMsMax = 2_147_483_647
 /** A pool may hand out several connections that a restart of the server has broken. */
@@ -235,7 +243,10 @@ async function createTable(query: Query): Promise<string> {
   return database
 }
 
-/** Only a step has the program's database, so steps remove the receipts that no run can ask for any more. */
+/**
+ * Deletes the receipts that no run can need any more. Steps do this, because only they have a connection to the
+ * database.
+ */
 async function sweep(query: Query, systemId: string, system: () => System): Promise<void> {
   const due = await query(
     `update ${table} set checked_at = now() where id = any(
@@ -258,7 +269,10 @@ async function sweep(query: Query, systemId: string, system: () => System): Prom
     await query(`delete from ${table} where id = any(string_to_array($1::text, ' '))`, [ids.join(' ')])
 }
 
-/** An operator may repeat the undo of a run that has succeeded, or has moved to another key. */
+/**
+ * The start times of the runs that owe undos. Their receipts stay, since an operator may repeat such an undo even after
+ * the run has succeeded or has moved to another key.
+ */
 async function startsOfOwing({ runs }: System): Promise<ReadonlySet<number>> {
   const starts = new Set<number>()
   for await (const run of runs.list({ owesUndos: true })) starts.add(run.startedAtMs)

@@ -1,5 +1,6 @@
 /**
- * Commits a transaction in the program's database, and finds out whether its synchronous standbys have it.
+ * Commits the transaction of a `step.transaction`, and finds out whether the synchronous standbys of the program's
+ * database have it. If they do not, a failover could lose writes that the run's journal records as done.
  *
  * PostgreSQL commits locally and then waits for them. If that wait is cancelled, the commit still succeeds, with only a
  * warning. A library that passes warnings on lets us know for certain. With the others, the server is asked afterwards.
@@ -23,7 +24,7 @@ interface Written<Result> {
 interface Committed<Result> extends Written<Result> {
   /** The server has no synchronous standby, or it has waited for them undisturbed. */
   readonly isConfirmed: boolean
-  /** Whether a warning would have been heard. */
+  /** Whether the client library passes warnings on, so that we would have seen one. */
   readonly isHeard: boolean
 }
 

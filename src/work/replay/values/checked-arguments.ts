@@ -1,4 +1,10 @@
-/** The arguments with which a run calls a `checked` function: the stored outputs of its schemas, if those still hold. */
+/**
+ * Gives a run the arguments for a function that has schemas (`checked.ts`).
+ *
+ * A schema may transform its input, or add defaults such as a random id. Every execution of the run must get the same
+ * values. So the schemas' outputs are stored with the run's input, and are used again for as long as they fit the
+ * schemas.
+ */
 import {
   accepted,
   type KnownSchema,
@@ -16,7 +22,7 @@ import { schemaOf } from '../function-flags.ts'
 
 type StoredArguments = Pick<RunHistory, 'input' | 'journal' | 'isUntouched' | 'attempt'>
 
-/** They tell a refusal of the run's own arguments from that of a function which the run calls. */
+/** The errors for the run's own arguments, as opposed to those of a checked function that the run calls. */
 const refusals = new WeakSet<object>()
 
 export function isRefusalOfRun(error: unknown): error is CardumenError {

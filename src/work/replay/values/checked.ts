@@ -1,8 +1,8 @@
 /**
- * `checked`: a function with a schema for each argument.
+ * `checked`, with which a program gives a durable function a schema for each argument.
  *
- * A run calls it with the outputs that were stored with its arguments (`checked-arguments.ts`). In any other call, it checks
- * its arguments itself.
+ * When a run calls the function, it passes the schemas' outputs that were stored with the run (`checked-arguments.ts`).
+ * In any other call, the function checks its arguments itself.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { knownSchema } from '../../../base/accepted-values.ts'
@@ -133,7 +133,7 @@ function after(
   return result instanceof Promise ? result.then(next) : next(result)
 }
 
-/** Whether a schema of options has taken the time for an empty object. */
+/** Whether a schema for an object of options has accepted a schedule's `{ plannedAtMs }`, and stripped that field. */
 function lacksTime(output: unknown): boolean {
   return output instanceof Object && Object.getPrototypeOf(output) === Object.prototype && !('plannedAtMs' in output)
 }

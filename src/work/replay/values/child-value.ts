@@ -1,6 +1,10 @@
 /**
- * The value that a child carries: what a start from the same place would carry. Where the child's `carry` has nothing to say,
- * the request gets no value, and the owner gives the child that of its parent.
+ * Decides which *carried* value a child run gets. That is the value which a work's `middleware.carry` stores with a run
+ * at its start, such as a tenant.
+ *
+ * `step.call` and `step.start` call the child's `carry`, as any other start from that place would. If there is none, or
+ * it returns nothing, the request usually gets no value, and the run's owner then gives the child the value of its
+ * parent.
  */
 import { invalidOption } from '../../../base/cardumen-error.ts'
 import { isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
@@ -19,7 +23,8 @@ export function withCarriedValue(
   const { module = parent?.module, settings = {} } = request
   const middleware = (module === parent?.module ? parent : workTargetOf(request.target))?.middleware
   if (middleware?.carry === undefined || settings.carried !== undefined) return request
-  // A `carry` may read a request, which no run has. The parent's value is then still one of its own.
+  // A `carry` may read the current HTTP request, which a run does not have. If the parent uses the same `carry`, its
+  // value still suits the child.
   const mayInherit = inherited === undefined || middleware.carry === parent?.middleware?.carry
   let value: unknown
   try {

@@ -1,8 +1,10 @@
 /**
- * Reports the steps of which two attempts have returned different results. An attempt that has timed out may still succeed,
- * but a step keeps one result, and its undo gets only that. Equal results count as one effect, as with an idempotency key.
+ * Warns when two attempts of one step have returned different results. An attempt that has timed out may still succeed,
+ * beside the attempt that replaced it. The step keeps only one result and its undo gets only that, so the other effect
+ * may be left behind. Equal results count as one effect, as with an idempotency key.
  *
- * A result that comes after its execution cannot be recorded. So the journal also says which attempts had not answered.
+ * A result that comes after the execution has ended cannot be recorded. So the journal also notes which steps still had
+ * an attempt running.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { warnOnce } from '../../../base/option-checks.ts'
@@ -36,7 +38,7 @@ export class AttemptResults {
     if (this.#aborted.delete(attempt) && this.#aborted.size === 0) this.#writer.noteUnanswered(idOf(this.#step), false)
   }
 
-  /** The step keeps a result for its undo. */
+  /** Call this when the step has succeeded, and keeps its result for its undo. */
   onKept(): void {
     if (this.#aborted.size > 0) this.#writer.noteUnanswered(idOf(this.#step), true)
   }
@@ -63,7 +65,10 @@ export class AttemptResults {
   }
 }
 
-/** A run that has succeeded omits the unanswered attempts: to replace a request that hangs is the purpose of a timeout. */
+/**
+ * The warnings for the run's end. A successful run omits attempts that never answered, since timeouts exist to replace
+ * those.
+ */
 export function discardedTexts({ discarded, unanswered }: JournalWriter, hasSucceeded: boolean): string[] {
   const facts: string[] = []
   if (discarded !== undefined)

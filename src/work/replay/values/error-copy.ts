@@ -1,12 +1,14 @@
 /**
- * Copies the plain data of a thrown value, so that it can be recorded.
+ * Copies the plain data of a value that a step or a run has thrown, so that it can be stored in the run's journal.
  *
- * The codec leaves out a whole field if any part of it cannot be sent, and the errors of HTTP and database clients mix
- * their data with sockets, functions and cycles. This copy leaves out only those parts. It goes breadth first and takes
- * large values last, so that a long body does not crowd out the status beside it.
+ * The codec, which encodes all stored values, leaves out a whole field if any part of it cannot be encoded. But the
+ * errors of HTTP and database clients mix their data with sockets, functions and cycles. This copy leaves out only
+ * those parts. It goes breadth first and takes large values last, so that a long response body does not crowd out the
+ * status beside it.
  *
- * Such errors also hold the request, with its credentials. So a field that the codec would not have carried whole loses more
- * than `base/redaction.ts` hides afterwards. The copy shares no object with the original, since that step changes it in place.
+ * Such errors also hold the request, with its credentials. So in a field that the codec could not encode whole, this
+ * copy also hides what may be a credential. `src/base/redaction.ts` hides the usual secrets afterwards. It changes the
+ * copy in place, so the copy shares no object with the original.
  */
 import { decodeCopy, encode, isTooLarge } from '../../../base/codec/codec.ts'
 import { isRefusedName } from '../../../base/codec/sendable.ts'
@@ -14,9 +16,9 @@ import { errorClasses, isCarried } from '../../../base/codec/tagged.ts'
 import { attempt, fieldNamesOf, fieldOf, isError, isInstance, messageOf, textOf } from '../../../base/thrown.ts'
 import { hiddenMark } from '../../../base/hidden-fields.ts'
 
-/** These limits are a little below the codec's, which leaves room for a parent to wrap its child's error. */
+/** These limits are a little below the codec's, so that a parent run can still wrap its child's error. */
 const sizeMax = 1_000_000
-/** Long texts that come too late keep their starts, until these take up this much more. */
+/** Once the copy is full, long texts still keep their beginnings, up to this many more characters in all. */
 const startsSizeMax = 16_384
 const levelsMax = 14
 const errorsMax = 30
@@ -64,7 +66,10 @@ interface Part {
   readonly parent: Part | undefined
   readonly level: number
   readonly instances: number
-  /** `whole`: the codec would carry it. `internal`: a field of an instance. `request`: what the client sent. */
+  /**
+   * Decides which secrets are hidden. `whole`: the codec can encode it as it is. `data`: other data, such as a response
+   * body. `internal`: a field of an instance. `request`: what the client sent.
+   */
   readonly zone: 'whole' | 'data' | 'internal' | 'request'
 }
 
@@ -121,7 +126,7 @@ class Copier {
   #collection(whole: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>): object {
     const entries: unknown[] = []
     for (const entry of whole) {
-      // An entry that is left out costs room too, since it takes time.
+      // An entry that is left out also counts towards the limit, since checking it takes time.
       const bytes = this.#mayTake(entry) ? encode(entry) : undefined
       if (!this.#fits(bytes?.length ?? smallSizeMax)) break
       if (bytes !== undefined) entries.push(decodeCopy(bytes))

@@ -1,13 +1,16 @@
 /**
- * Gives the copy of an error its own classes, although the program has not listed them.
+ * Makes `instanceof` work on an error that a step has thrown, even if the program has not listed the error's class.
  *
- * The execution whose step threw the error has these classes at hand. Any other has only their recorded names, so the copy
- * gets stand-ins, and each is replaced by the class that `instanceof` asks for under its name. Subclasses inherit
- * `Error[Symbol.hasInstance]`, which is how that question arrives here. It is defined only when a process first revives such
- * an error, and it answers as before for every other value.
+ * The function always catches a copy that is restored from the journal, so that a replay behaves like the first
+ * execution. The execution whose step threw the error has its classes at hand. Any other has only their recorded names,
+ * the error's *lineage*. There the copy gets placeholder classes, called *stand-ins*. When the function asks `error
+ * instanceof SomeClass`, the stand-in with that name is replaced by the real class.
  *
- * A name is trusted because the first execution refuses to compare the error with another class of that name. A hash of the
- * class's source covers most comparisons that only a replay makes.
+ * That question arrives here through `Error[Symbol.hasInstance]`, which subclasses inherit. It is defined only when a
+ * process first restores such an error, and it answers as before for every other value.
+ *
+ * A name can be trusted because the first execution refuses to compare the error with another class of that name. A
+ * hash of the class's source covers most comparisons that only a replay makes.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { crc32 } from '../../../base/crc32.ts'
@@ -34,10 +37,10 @@ export interface KnownClasses {
   exportNamed(name: string): unknown
 }
 
-/** Stored: fields may be added, never renamed. */
+/** One class of a recorded error. This is stored, so fields may be added but never renamed. */
 export interface ClassRecord {
   readonly name: string
-  /** Of its source, without white space. */
+  /** The hash of its source, without white space. */
   readonly hash: number
   readonly methods: readonly string[]
   /** The name under which the work lists it, or the module exports it. */
@@ -103,7 +106,9 @@ export class ErrorLineages {
     watchInstanceOf()
   }
 
-  /** Answers an `instanceof` that the prototypes of the error have denied. */
+  /**
+   * Decides an `instanceof` that the error's prototypes do not satisfy. If the name matches, the error gets that class.
+   */
   #adopts(error: object, links: readonly Link[], target: Class): boolean {
     const name = nameOf(target)
     const namesakes = links.filter(({ record }) => record.name === name)
@@ -125,7 +130,10 @@ export class ErrorLineages {
     return true
   }
 
-  /** Its methods stop the run, since those of an ancestor, or none, would give another result. */
+  /**
+   * Makes a placeholder class. Calling one of its methods stops the run, since an inherited one could give another
+   * result.
+   */
   #standInFor(record: ClassRecord, base: object | null): object {
     const prototype = Object.create(base) as object
     const standIn = Object.assign(function () {}, { prototype })

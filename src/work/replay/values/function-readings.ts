@@ -1,9 +1,11 @@
 /**
- * The times and random values that a function reads between its steps, so that every replay gets the same.
+ * Records the *readings* of a durable function: the times and random values that it reads between its steps. A replay
+ * gets the same values, and so takes the same path. `src/work/node/replayed-globals.ts` routes calls such as
+ * `Date.now()` here.
  *
- * They are kept by stretch, under the id of the outcome that begins it. So code that asks more or less often in a replay
- * shifts nothing beyond its own stretch. They have no entries of their own: `journal-writer.ts` adds them to the entry of that
- * outcome, or else to the next. `src/work/node/replayed-globals.ts` leads the calls of a function here.
+ * Readings are kept by *stretch*, which is the code between one step's outcome and the next, under the id of the first.
+ * So code that reads more or fewer values in a replay shifts nothing beyond its own stretch. Readings have no journal
+ * entries of their own: `../journal-writer.ts` adds them to the entry of that outcome, or else to the next.
  */
 import type { Entry, StretchRecord } from '../../model/journal.ts'
 import { stretchesInForce } from '../../journal/recorded-readings.ts'
@@ -18,7 +20,7 @@ export interface Delivery {
   readonly insertedAfter: string | undefined
 }
 
-/** The uses of `step` that a job without steps has no need of. */
+/** Finds a use of `step` in a function's text, other than those that a job without steps may have too. */
 const useOfSteps = /\bstep\b(?!\.(?:run|log|signal|now|within|progress)\b)/
 /** By function: whether its text takes steps, or one of its runs in this thread has. */
 const takesSteps = new WeakMap<object, boolean>()
@@ -56,8 +58,8 @@ export class Readings {
   }
 
   /**
-   * A job without steps runs all kinds of libraries, and some compare `Date` by identity. So it gets the real class. If it
-   * takes a step after all, the times at which it has reached for that class are recorded as its readings.
+   * A job without steps runs all kinds of libraries, and some compare `Date` by identity. So it gets the real class. If
+   * it takes a step after all, the times at which it has accessed `Date` are recorded as its readings.
    */
   get keepsRealDate(): boolean {
     return this.#job !== undefined
@@ -83,7 +85,10 @@ export class Readings {
     return stretch
   }
 
-  /** The function gets this outcome next. An inserted step splits a stretch, which goes on after it with its old values. */
+  /**
+   * Call this before the function gets an outcome. An inserted step splits a stretch, which continues after it with its
+   * old values.
+   */
   onOutcome(id: string, { isReplayed, passedAtMs, insertedAfter }: Delivery): void {
     this.#noteChange()
     if (this.#job !== undefined) takesSteps.set(this.#job.target, true)

@@ -1,4 +1,8 @@
-/** The argument `{ plannedAtMs }` that a schedule appends must not take the place of one that was left out for its default. */
+/**
+ * Keeps a schedule from overriding a default parameter. A schedule appends the argument `{ plannedAtMs }` to each call.
+ * For a function such as `report(days = 7)`, that object would become `days`. This file reads the function's source
+ * text to detect the case, and then leaves the argument out.
+ */
 
 const depthChanges: Readonly<Record<string, number>> = { '(': 1, '[': 1, '{': 1, ')': -1, ']': -1, '}': -1 }
 /** A string, a comment, a bracket, a comma, or the "=" of a default. */

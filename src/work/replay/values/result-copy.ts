@@ -1,4 +1,10 @@
-/** Turns a result that the codec refuses into plain data, and that data back into a result. */
+/**
+ * Stores the result of a step that is not plain data, such as an instance of a class, and restores it for the function.
+ *
+ * The codec, which encodes all stored values, refuses such a result. This file copies it as plain data. An instance of
+ * a class that the work lists in its option `classes` gets a *wrapper*, from which it is rebuilt. A part that cannot be
+ * stored is marked as *lost*, and throws if the function uses it.
+ */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { withoutSecrets } from '../../../base/redaction.ts'
 import { isBareInstance } from '../../../base/codec/bare-instances.ts'
@@ -17,7 +23,7 @@ import {
 import { attempt, fieldOf, messageOf } from '../../../base/thrown.ts'
 import { defineField } from './error-copy.ts'
 
-/** Leaves room within the codec's depth limit for a wrapper around each level, and around the whole result. */
+/** Stays within the codec's depth limit even with a wrapper around each level, and around the whole result. */
 const levelsMax = depthMax / 2 - 2
 /** Once a result is known to be incomplete, this bounds the walk through whatever a library's object refers to. */
 const salvagedObjectsMax = 200_000
@@ -160,7 +166,10 @@ export function revived(copy: unknown, classes: ResultClasses): unknown {
   return form === 'json' ? fromJson(target, data) : fromFields(target, data as object)
 }
 
-/** Throws when it is used, since `undefined` in its place would let a run go on with wrong data. */
+/**
+ * The placeholder for a lost part. It throws when it is used, since `undefined` would let the run go on with wrong
+ * data.
+ */
 function standInFor(reason: string): unknown {
   const refuse = (): never => {
     throw new CardumenError('cannot-travel', `This part of a step's result was not stored. ${reason}`, {

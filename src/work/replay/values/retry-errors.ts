@@ -1,5 +1,6 @@
 /**
- * The errors by which a step's body or a job says whether and when to try again.
+ * `NonRetryableError` and `RetryAfterError`, which a step or a job throws to say whether and when it should be tried
+ * again.
  *
  * A daemon and the module that it runs may use different copies of the package, so they are recognised by a global symbol.
  */
@@ -12,7 +13,7 @@ const kindKey = Symbol.for('cardumen.retry.error')
 const causesMax = 8
 /** A hundred years, like every other delay. */
 const pauseMsMax = 3_155_760_000_000
-/** A postponement has no backoff to fall back on if its time is not valid. */
+/** The pause for a postponement whose time is not valid. It uses no attempt, so there is no backoff to fall back on. */
 const postponementMsDefault = 1_000
 
 interface Pause {

@@ -1,8 +1,10 @@
 /**
- * Encodes what a run stores: the results of its steps, its own result, and the arguments of its children.
+ * Encodes the values that a run stores, within the limit on their size: the results of its steps, its own result, and
+ * the arguments of its children.
  *
- * A body that has returned has had its effect, so its step always gets a record. If the record lacks part of the
- * result, the function gets an error first. An undo, a later attempt and a retry get the part that was stored.
+ * A step whose callback has returned has had its effect, so it is recorded as done even if its result cannot be stored
+ * whole. In that case the function first gets an error. An undo, a later attempt and a retry get the part that was
+ * stored.
  */
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
 import { isBareInstance } from '../../../base/codec/bare-instances.ts'
@@ -12,7 +14,7 @@ import { attempt, messageOf } from '../../../base/thrown.ts'
 import { asWrapper, isWrapper, lostPart, type ResultClasses, ResultCopy, revived } from './result-copy.ts'
 
 const problemLengthMax = 1_000
-/** An object with more fields is a table, and not a record with an id. */
+/** An object with more fields is a lookup table, and not a record whose id would be worth keeping. */
 const keptFieldsMax = 10_000
 const cureOfStep = 'Return plain data, or list the class in the option classes of the work.'
 const cureOfRun = 'Return plain data, such as the text of a decimal. The option classes holds only for steps.'
@@ -54,7 +56,7 @@ export class RunValues {
 
   /** Reverses `ofStep`. Throws what a listed class throws when it is restored. */
   resultOf(bytes: Uint8Array, onIncomplete?: (problem: string) => void): unknown {
-    // Through a view, the function could change a record that has not been sent yet.
+    // Decode a copy. With a view of the bytes, the function could change an entry that has not been sent yet.
     const decoded = decodeCopy(bytes)
     if (!isWrapper(decoded)) return decoded
     if (decoded.problem !== undefined) onIncomplete?.(decoded.problem)

@@ -1,11 +1,13 @@
 /**
- * Records what a step or a run throws, and revives it for the function that catches it.
+ * Turns what a step or a run throws into a record for the journal, and restores (*revives*) it for the function that
+ * catches it.
  *
- * The function gets the revived value also when its step has just run, so a replay takes the same branch.
- * Secrets are hidden when the record is made, and never when it is revived. The record is
- * an ordinary encoded Error, which every reader can decode. Its note says what the codec does not: which parts were
- * instances of which classes, and the value itself if it was not an Error. A record without a note is revived as the
- * codec decodes it, so a journal of an earlier version keeps its branches.
+ * The function gets the restored value even when its step has only just run, so that a replay takes the same path.
+ * Secrets are hidden when the record is made, and never when it is restored.
+ *
+ * The record is an ordinary encoded Error, which every reader can decode. An attached *note* adds what that encoding
+ * loses: which parts were instances of which classes, and the thrown value itself if it was not an Error. An older
+ * record has no note and is restored as it decodes, so its run keeps taking the same path.
  */
 import { decode, encode } from '../../../base/codec/codec.ts'
 import { errorNotes } from '../../../base/codec/tagged.ts'
@@ -67,7 +69,7 @@ export class StepErrors {
     return this.describe(thrown).record
   }
 
-  /** The record, and the words for a message that quotes the thrown value. Neither has its secrets. */
+  /** Returns the record, and a description of the thrown value for messages. Secrets are hidden in both. */
   describe(thrown: unknown): { readonly record: Error; readonly explanation: string } {
     const { copy: whole, originals } = copyOfThrown(thrown)
     const unhidden = explanationOf(whole)

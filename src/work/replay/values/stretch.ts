@@ -1,8 +1,10 @@
 /**
- * The times and random values of one *stretch*: the code that a function runs between one outcome and the next.
+ * The times and random values of one *stretch*: the code that a durable function runs between one step's outcome and
+ * the next. They are recorded so that a replay of that code gets the same values (`function-readings.ts`).
  *
  * Each method takes the real value, and returns the one that the function gets. That is the real one, unless an earlier
- * execution has got another at this place. Each source counts its own calls, so a logger that reads the time shifts no id.
+ * execution has recorded another at this position. Each source counts its own calls, so a logger that reads the time
+ * does not shift the random ids.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { type Random, seededRandom } from '../../../base/random.ts'
@@ -11,7 +13,10 @@ import type { StretchRecord, TimeRecord } from '../../model/journal.ts'
 
 /** A stretch records this many values of each source. */
 export const readingsMax = 100
-/** A replay that reads the time more often than was recorded gets the last time, but not for long: it may be waiting. */
+/**
+ * A replay that reads the time more often than was recorded gets the last time again, but only for this long. The code
+ * may be waiting for the time to change.
+ */
 const standstillMs = 1_000
 
 export class Stretch {
@@ -56,7 +61,10 @@ export class Stretch {
     return BigInt(this.#instants.read(String(realNs), Number(realNs / 1_000_000n)))
   }
 
-  /** Beyond the bound, numbers follow from the recorded ones. Replays rely on how, so that must not change. */
+  /**
+   * After `readingsMax` numbers, further ones are derived from the recorded ones. Replays rely on how, so that must not
+   * change.
+   */
   number(real: number): number {
     if (this.#numberCount < readingsMax) return this.#take(this.#numbers, this.#numberCount++, real)
     const [first = 0, second = 0] = this.#numbers
@@ -82,7 +90,10 @@ export class Stretch {
   }
 }
 
-/** The readings of one clock. Beyond the bound, the latest time replaces the last, so a replay ends where the execution did. */
+/**
+ * The readings of one clock. After `readingsMax`, each new time replaces the last, so a replay still ends at the
+ * latest.
+ */
 class Times<Time> {
   readonly #times: [time: Time, count: number][]
   readonly #onChange: () => void

@@ -1,7 +1,10 @@
 /**
- * The text of a token: the key of its run, when it expires, and a secret. So it leads to its run without an index.
- * Everything but the run's own journal knows a token only by its id, a hash of all three. `base/safe-text.ts` knows this form,
- * and hides the secret wherever a program has put the token.
+ * The format of the tokens of `step.createToken`. A run hands a token out, for example in a link, and waits until
+ * someone answers with it.
+ *
+ * The text has the key of the run, the time of expiry and a secret, so the run can be found without an index. Only the
+ * run's own journal stores the whole text. Everything else uses the token's id, a hash of all three parts.
+ * `src/base/safe-text.ts` knows this format, and hides the secret wherever a program has put the token.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { fromBase64Url, toBase64Url } from '../../../base/base64url.ts'

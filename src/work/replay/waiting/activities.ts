@@ -1,4 +1,8 @@
-/** The timers and requests that a function has started between its steps. The host reports them: see `run-activities.ts`. */
+/**
+ * The *activities* of a durable function: the timers and I/O that it has started between its steps. While one is open,
+ * the function may still be working, so its run should not be suspended (`plain-awaits.ts`).
+ * `src/work/node/run-activities.ts` detects them.
+ */
 
 export interface Activity {
   /** Such as "a timer". */
@@ -16,7 +20,7 @@ export const awakeMsMax = 60_000
 export const onActivityKey: unique symbol = Symbol.for('cardumen.step.activity')
 export type ActivityListener = { readonly [onActivityKey]?: (activity: Activity) => void }
 
-/** A timer that has fired still retains its arguments and its closure, which may be large. */
+/** Ended activities are dropped early, since a timer that has fired still retains its closure, which may be large. */
 const unprunedMin = 1
 
 interface OwnedActivity<Owner> {

@@ -1,4 +1,8 @@
-/** Says what the messages are that a suspended run awaits. Only its thread has the schemas, so the tools show these notes. */
+/**
+ * Describes the messages for which a run is waiting, so that the command line and the console can show what to send.
+ * Only the thread that executes the run has their schemas. So it writes these notes when the run is suspended, and they
+ * are stored with the run.
+ */
 import type { Redaction } from '../../../base/redaction.ts'
 import { schemaTextOf } from '../../../base/schema-text.ts'
 import type { MessageNote } from '../../model/journal.ts'
@@ -8,7 +12,7 @@ import { outsideSteps } from '../step.ts'
 /** Each type may cost a conversion of its schema at every suspension. */
 const typesMax = 8
 
-/** Leaves out the messages of which it knows only the name. */
+/** A message without a token or a describable schema gets no note, since its name is stored anyway. */
 export function notesOnMessages(listeners: readonly PendingStep[], redaction: Redaction): MessageNote[] {
   const notes = new Map<string, MessageNote>()
   for (const { request, identity } of listeners) {

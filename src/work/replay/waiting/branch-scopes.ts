@@ -1,10 +1,14 @@
 /**
- * `step.all` and `step.race`. Each branch is a function with its own `step`, so every step's branch is known.
+ * `step.all` and `step.race`, which run several functions concurrently and cancel those that are no longer needed. One
+ * such call is a *scope*, and each of its functions is a *branch*. A branch has its own `step`, so the branch of every
+ * step is known.
  *
- * A scope is decided when a branch fails or wins, or when the code around it is cancelled. The steps of the other branches are
- * then cancelled, and the scope settles once no step of any branch is pending, and no code of theirs works
- * (`plain-awaits.ts`). Both happen at the start of a turn, so a replay repeats them at the same points. The scope itself has
- * no record: a step that it cancels is recorded as failed.
+ * A scope is *decided* when a branch fails or wins, or when the code around it is cancelled. The steps of the other
+ * branches are then cancelled. The scope's promise settles once no branch has a pending step or is still working
+ * between steps (`plain-awaits.ts`).
+ *
+ * Both happen at the start of a turn of the replayer, so a replay repeats them at the same points. The scope itself has
+ * no journal entry: a step that it cancels is recorded as failed.
  */
 import { hasEffect } from '../../journal/entries.ts'
 import { markCancelled } from '../cancellation/cancellable.ts'
@@ -41,7 +45,7 @@ interface ScopedCall {
 }
 
 export class Scopes {
-  /** The names of the steps at which branches were left. */
+  /** The names of the steps at which branches were abandoned. */
   readonly leftAt = new Set<string>()
   /** The branches whose scope has settled, and whose code has not ended. */
   readonly unended = new Set<Branch>()
@@ -142,8 +146,9 @@ export class Scopes {
   }
 
   /**
-   * Cancels the steps that no decided scope needs. Returns true if the function may notice a change, which ends the turn.
-   * @param awaitsCode - false while records are replayed whose execution has not waited for working code.
+   * Cancels the steps that decided scopes no longer need, and settles a scope whose branches have stopped. Returns true
+   * if the function may notice a change, which ends the turn.
+   * @param awaitsCode - false while replaying records whose execution did not wait for code between steps.
    */
   advance(pending: PendingSteps, awaitsCode: boolean): boolean {
     const working = new Set(awaitsCode ? this.#call.plainAwaits.workingBranches.flatMap(lineageOf) : [])
@@ -174,7 +179,10 @@ export class Scopes {
     return [...this.#open].some(({ outcome, parent }) => outcome && lineageOf(parent).some((each) => own.has(each)))
   }
 
-  /** Without a pending step or a signal, only a refusal of its next step can tell a branch of its cancellation. */
+  /**
+   * Whether the branch can be cancelled now. In an older run, it needs a pending step or a signal through which to
+   * learn of that.
+   */
   #isReachable({ steps, source }: Branch): boolean {
     return steps.size > 0 || source !== undefined || !this.#call.live.hasPlainCleanups
   }

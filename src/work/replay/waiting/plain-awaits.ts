@@ -1,10 +1,13 @@
 /**
- * Detects whether a function is working between its steps, in a *plain await*: an `await` of anything but a step.
+ * Detects whether a durable function is in a *plain await*: an `await` of anything other than a step. While it is, its
+ * run must not be suspended or ended, its `step.all` must not settle, and a replay must not get ahead of it.
  *
- * An `await` cannot be seen, but there are two signs of it. The code has started a timer or a request that has not ended. Or
- * there is no step that it could be awaiting. While code works, its run does not sleep or end, its scope does not settle, and a replay
- * does not get ahead of it. Neither sign proves that the code will go on, so each wait is limited, and ends in a report.
- * A run that only may be working gives up its slot meanwhile (`../../runs/execute/parked-executions.ts`).
+ * JavaScript cannot show what a function awaits, but there are two signs. One is an *activity*, a timer or a request
+ * that the code has started and that has not ended. The other is that there is no step which the code could be
+ * awaiting.
+ *
+ * Neither sign proves that the code will go on, so each wait has a limit, after which it is reported. If it is only a
+ * guess that the code is working, the run gives up its slot meanwhile (`../../runs/execute/parked-executions.ts`).
  */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { Activities, awakeMsMax } from './activities.ts'
@@ -76,7 +79,10 @@ export class PlainAwaits {
     return this.#working.every((each) => !this.#isCertain(each) && Math.max(quietMs, each.durationMs ?? 0) > briefMs)
   }
 
-  /** A branch without a step may await one from outside of it, so it also needs an activity. */
+  /**
+   * Whether the code is certainly working. A branch without steps may await one from outside, so it also needs an
+   * activity.
+   */
   #isCertain({ branch, label }: PlainAwait): boolean {
     if (branch === undefined) return label === undefined
     return branch.cancellation !== undefined || (label !== undefined && branch.steps.size === 0)
@@ -95,7 +101,7 @@ export class PlainAwaits {
     return this.#working.flatMap(({ branch }) => branch ?? [])
   }
 
-  /** What the run has to report if it stands still now. */
+  /** The warning to report if the run stops making progress now. */
   get problem(): string | undefined {
     if (this.#all.length === 0) return undefined
     const facts = this.#all.map(({ branch, label }) => {
@@ -156,7 +162,7 @@ export class PlainAwaits {
     return found
   }
 
-  /** A cancelled branch has the grace of an aborted body. */
+  /** Whether to keep waiting for this code. A cancelled branch gets only `graceMs`, like an aborted body. */
   #hasTime(branch: Branch | undefined): boolean {
     if (branch?.cancellation === undefined) return !this.isOverdue
     this.#graceEndsMs ??= new WeakMap()

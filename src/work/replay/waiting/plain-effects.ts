@@ -1,11 +1,15 @@
 /**
- * What a function does through Cardumen outside of its steps. A job without steps may write and take locks there. But a replay
- * would repeat a write, and wait for the lock of an earlier execution. So whichever comes second, the effect or a step, is refused.
+ * Refuses writes and locks that a durable function makes through Cardumen outside of its steps, such as starting
+ * another job.
+ *
+ * A job without steps may do both. But a function with steps is replayed, and each replay would repeat the write, or
+ * wait for the lock that an earlier execution took. It is not always known beforehand whether a function has steps. So
+ * whichever comes second is refused: the write or lock, or the step.
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { NonRetryableError } from '../values/retry-errors.ts'
 
-/** A lock, from its request on. */
+/** A lock that the function has asked for outside of a step, whether or not it has been granted. */
 export interface PlainHold {
   /** Such as `the lock /locks/invoices`. */
   readonly label: string
@@ -46,7 +50,10 @@ export class PlainEffects {
     )
   }
 
-  /** The function has ended. A refusal may have made it skip a release, and a later replay would wait for that lock. */
+  /**
+   * Releases the locks of a function that has ended. A refusal may have made it skip that, and a later replay would
+   * then block.
+   */
   onEnded(hasSteps: boolean): void {
     if (hasSteps || this.#hasRefusedStep) for (const { grant } of this.#holds) grant?.release()
   }

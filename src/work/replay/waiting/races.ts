@@ -1,22 +1,24 @@
 /**
- * Finds out how the function has combined its steps: which have lost a race, and which are inputs of one `Promise.all`.
+ * Finds out how a durable function has combined its steps: which have lost a `Promise.race`, and which are inputs of
+ * one `Promise.all`. The replayer needs to know. For example, a `step.receive` that has lost a race against a timeout
+ * must leave the next message to a later `receive`.
  *
- * A step that is an input of `Promise.all` can tell so itself, because all inputs get the same `reject`. But a race may have
- * an input such as `waitForAnswer()`, which hides its step, and programs rely on that step leaving the next message alone
- * when it has lost. So `Promise.race` and `Promise.any` are wrapped, from the first run of a thread on. Their results do not
- * change, and the wrapper looks only at the steps of the run that calls it.
+ * The inputs of a `Promise.all` can be recognised from their promises, because all get the same `reject`. But a race
+ * may have a *hidden input* such as `waitForAnswer()`, an async function with a step inside. So `Promise.race` and
+ * `Promise.any` are wrapped when a thread executes its first run. Their results do not change, and the wrapper looks
+ * only at the steps of the run that calls it.
  *
- * A hidden input has asked for its step just before the call: n such inputs stand for the last n steps. Steps before those
- * may be part of an input too, or not. What the function asks for in reaction to a hidden step is part of the same input.
- * Where it cannot be told whether a `receive` is still awaited, it is in doubt. It then takes a message only if no `receive`
- * that is certainly awaited wants one of that name.
+ * A hidden input has asked for its step just before the race, so n such inputs are taken to own the last n steps. Steps
+ * before those may or may not be part of an input. What the function asks for in reaction to a hidden step is part of
+ * the same input. If it is unclear whether a `receive` is still awaited, it is *in doubt*. It then takes a message only
+ * if no `receive` that is certainly awaited wants one of that name.
  *
- * None of this is recorded: it only decides which outcomes come next, and a replay takes those from the journal.
+ * None of this is recorded. It only decides which outcomes come next, and a replay takes those from the journal.
  */
 import type { StepIdentity } from '../../model/journal.ts'
 import { sharedByCopies, stepScopeKey } from '../step.ts'
 
-/** One input of races, or all the hidden ones of a race. */
+/** One input of a race, or all its hidden inputs together. This is not the `Branch` of a `step.race`. */
 interface Branch {
   /** The number of races that wait for it. */
   races: number
@@ -43,13 +45,16 @@ export interface TrackedStep {
   use: 'then' | 'other' | undefined
   /** Something other than a race or a `catch` waits for it. */
   isAwaited: boolean
-  /** Shared by the steps that were asked for together: one whose outcome went to a `then`, as in a race made by hand. */
+  /**
+   * Shared by the steps that were asked for together. `winner` is the first wait whose outcome went to a `then`, as in
+   * a hand-made race.
+   */
   readonly cohort: { winner?: TrackedStep }
   /** The promise of one of its `then` calls has been an input of a race. */
   wasRaced?: boolean
   /** The tracker's `hiddenRaces` when it was asked for. */
   readonly hiddenRacesBefore: number
-  /** Its own, or that of its map. */
+  /** The input that this step is, or that its `step.map` is. */
   readonly input: AllInput
 }
 
@@ -84,7 +89,9 @@ let isWrapped = false
 export class RaceTracker {
   /** The branches in which the function is at the moment. */
   positions = nowhere
-  /** The open races that have a hidden input without a new step. Such an input may be made of any earlier loser. */
+  /**
+   * The number of open races that have a hidden input without a new step. Such an input may contain any earlier loser.
+   */
   blindRaces = 0
   hasHadBlindRace = false
   /** How many races have had hidden inputs. */
@@ -195,7 +202,7 @@ export function isFollowed(step: TrackedStep): boolean {
   return isAwaited && !tracker.hasHadBlindRace && tracker.hiddenRaces === hiddenRacesBefore
 }
 
-/** No hidden input can wait for a body or a child that nothing has used. */
+/** Whether this is a body or a child whose promise nothing has used. No hidden input can be waiting for it. */
 function isForgottenWork(step: TrackedStep): boolean {
   return step.identity.type !== 'sleep' && step.identity.type !== 'receive' && step.use === undefined && !isInput(step)
 }
@@ -213,7 +220,10 @@ function isBuiltIn(handler: unknown): boolean {
   return typeof handler === 'function' && handler.name === '' && String(handler).endsWith('{ [native code] }')
 }
 
-/** `await`, `then` and every combinator read a promise's constructor. With this prototype, its timing stays the same. */
+/**
+ * A prototype that shows when a promise is used: `await`, `then` and every combinator read its `constructor`. The
+ * getter returns `Promise`, so the timing of the promise stays the same.
+ */
 const watched = Object.create(Promise.prototype, {
   constructor: {
     get(this: Input): PromiseConstructor {

@@ -1,11 +1,13 @@
 /**
- * Decides whether a run stays on its thread while its steps wait. This is independent of the function's phase.
+ * Decides what happens to an execution while all the steps of its run wait, for example in a sleep. Ending it frees the
+ * worker, but the function must then be replayed, which takes longer with a long journal.
  *
  * - A run with a short journal is *suspended* at once: its execution ends, and the next one replays it.
- * - A run with a long journal *lingers* first, and its function is then kept *warm* (`warm-runs.ts`).
- * - A run whose code may be working between steps is *parked*: it gives up its slot, and its execution stays.
- * - A *draining* run begins no more bodies, and is suspended when the running ones have ended. A run also drains
- *   when it comes to a body that fits only the next call of `workOff`.
+ * - A run with a long journal *lingers* for a moment, in case the wait is short. It is then suspended, but its function
+ *   stays in memory (`warm-runs.ts`).
+ * - A run whose code may be working between steps is *parked*: it gives up its slot, but its execution continues.
+ * - A *draining* run, as on a worker that is closing, begins no more steps, and is suspended when the running ones have
+ *   ended. A run also drains at a step whose time limit does not fit into the rest of a call of `workOff`.
  */
 import type { FromReplayer } from '../../model/execution-messages.ts'
 import { fitsOnlyNextCall, type RunHistory, type Suspension, type TimeLeft } from '../../model/journal.ts'
@@ -17,8 +19,7 @@ import { activityHostKey, sharedByCopies } from '../step.ts'
 import type { Turns } from '../replay-timer.ts'
 
 /**
- * A waiting run with a longer journal stays on its thread for 1 ms per entry, so that a loop is not replayed in every
- * round.
+ * A waiting run with more entries than this lingers for 1 ms per entry, so that a loop is not replayed in every round.
  */
 const cheapReplayEntriesMax = 32
 const lingerMsMax = 1_000
@@ -64,7 +65,7 @@ export class Residency {
   }
 
   /**
-   * Call this before a waiting step advances.
+   * Starts draining if the step would not end within this call of `workOff`. Call this before a waiting step advances.
    * @param isFirst - the function has got no new outcome in this execution.
    */
   drainUnlessFits(step: PendingStep, nowMs: number, isFirst: boolean): void {
@@ -143,7 +144,10 @@ export class Residency {
     )
   }
 
-  /** Before a `once` step begins, the run leaves a shared thread. It stays if that would cut off other steps. */
+  /**
+   * Whether the run must move to another thread before a `once` step, since other jobs could end a shared one. It stays
+   * if moving would interrupt other steps.
+   */
   mustLeaveThread(): boolean {
     const { live } = this.#run.call
     if (!this.#hasOnceSteps || this.#run.history().isThreadShared !== true || this.isDraining) return false

@@ -1,10 +1,12 @@
 /**
- * The functions of waiting runs that one thread keeps, so that their next execution replays only what is new.
+ * Keeps the functions of waiting runs in a thread's memory. When such a *warm* run continues here, its function goes on
+ * from where it was waiting, and only new journal entries are replayed. That saves replaying a long journal after every
+ * wait.
  *
- * This is only a cache. A run that is kept here is `waiting` in the engine like any other, and any member may take it.
+ * This is only a cache. A warm run is `waiting` in the engine like any other, and any worker may claim it.
  */
 
-/** A run counts with the size of its journal, from which its function may have kept every value. */
+/** The size of a run is estimated by that of its journal, since its function may hold on to every recorded value. */
 const warmBytesMax = 48 * 1_048_576
 const warmRunsMax = 1_024
 
