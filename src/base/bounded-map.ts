@@ -1,8 +1,14 @@
-/** Bounds for caches. The entry that was added first is evicted first; to renew an entry, delete it and set it again. */
+/**
+ * Size limits for caches, so that a long-running process does not grow without end. When a `BoundedMap` is full, the
+ * entry that was added first is evicted. Reading an entry does not renew it; to do that, delete it and set it again.
+ */
 
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   readonly #sizeMax: number
-  /** Kept between evictions, because a new iterator has to step over the slots of all earlier ones. */
+  /**
+   * Points at the oldest key. It is kept between evictions, because in V8 a new iterator would have to step over the
+   * empty slots of all entries that were evicted before.
+   */
   #oldest: Iterator<Key, undefined> | undefined
 
   constructor(sizeMax: number) {
@@ -28,7 +34,7 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
     return value
   }
 
-  /** Drops the iterator, as `clear` does: while it rests, it retains every table that the map replaces. */
+  /** Drops the iterator, as `clear` does. An idle iterator keeps alive every hash table that V8 replaces in the map. */
   override delete(key: Key): boolean {
     this.#oldest = undefined
     return super.delete(key)
@@ -40,7 +46,10 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
   }
 }
 
-/** Bounds a set, or a map in the state of a machine, which must be plain data. Call it after adding. */
+/**
+ * Applies the same limit to a plain `Set` or `Map`, as in the state of a protocol's state machine, which must be plain
+ * data. Call it after adding.
+ */
 export function evictOldest<Key>(keys: Set<Key> | Map<Key, unknown>, sizeMax: number): void {
   while (keys.size > sizeMax) keys.delete(keys.keys().next().value as Key)
 }

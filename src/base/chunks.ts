@@ -1,4 +1,4 @@
-/** Cuts a list into parts for a call or a transaction that takes only so many items. */
+/** Splits a list into batches, for a call or a transaction that accepts only a limited number of items. */
 
 export function chunksOf<Item>(items: readonly Item[], itemsMax: number): Item[][] {
   const chunks: Item[][] = []

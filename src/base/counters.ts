@@ -1,4 +1,7 @@
-/** A count for each key. Only keys whose count is above zero take memory. */
+/**
+ * Keeps a count for each string key. A key is dropped when its count falls to zero, so the memory in use does not grow
+ * with the number of keys that have ever been counted.
+ */
 export class Counters {
   readonly #counts = new Map<string, number>()
 

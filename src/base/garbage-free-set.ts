@@ -1,9 +1,12 @@
 /**
- * A collection for items that come and go all the time, such as the jobs under way. It iterates as a `Set` does.
+ * A replacement for `Set` that is easier on the garbage collector when items are added and removed all the time, such
+ * as the jobs that a worker is executing. Like a `Set`, it iterates in the order of insertion, and may change
+ * meanwhile.
  *
- * V8 replaces the table of a `Set` or `Map` after some deletions, and the former table keeps its references until the next
- * full collection. Most items of a long-lived set therefore reach the old generation, with all that they refer to, and
- * the young generation grows because so much survives. This is a linked list, and removing an item empties its cell.
+ * V8 replaces the hash table of a `Set` or `Map` after some deletions, and the former table keeps its references until
+ * the next full collection. Most items of a long-lived set therefore reach the old generation, with all that they refer
+ * to, and the young generation grows because so much survives. This class is a linked list instead, and removing an
+ * item clears every reference to it at once.
  */
 interface Cell<Item> {
   readonly number: number
@@ -50,7 +53,10 @@ export class GarbageFreeSet<Item extends object> {
     for (let cell = this.#first; cell !== undefined; cell = this.#after(cell)) yield cell.item as Item
   }
 
-  /** The cell may have been removed during its turn. */
+  /**
+   * The next cell of an iteration. If the loop's body has removed the current cell, its links are gone, so the position
+   * is found again from the start by the cell's number.
+   */
   #after({ item, next, number }: Cell<Item>): Cell<Item> | undefined {
     let cell = item === undefined ? this.#first : next
     while (cell !== undefined && cell.number < number) cell = cell.next

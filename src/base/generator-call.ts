@@ -1,5 +1,5 @@
 /**
- * Calls of generator functions that run on another thread.
+ * Lets a program write `for await (const item of remote.fn())` for a generator function that runs on another thread.
  *
  * The caller has not loaded the module, so it cannot know which functions are generators. Every call therefore returns
  * a promise that a loop can also iterate over. For a generator function it resolves to a generator that has not started

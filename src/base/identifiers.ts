@@ -1,8 +1,11 @@
 /**
- * The identifiers that all layers share, branded so that one type cannot be used as another.
+ * The types of the identifiers that all layers share. Each is a string or a number with a *brand*, a tag that exists
+ * only for the compiler, so that one kind cannot be passed in place of another.
  *
- * A member keeps its name across restarts. An incarnation is one life of a member, numbered by the engine's revision, so
- * a later life always has a greater number. An address identifies exactly one incarnation.
+ * A *member* is a process that has joined a system, such as a worker. It can keep its name across restarts. An
+ * *incarnation* is one life of a member, from joining until it leaves or dies. Its number is a revision of the engine
+ * (the database that members share), so a later life always has a greater number. An *address* combines the name and
+ * that number, and so identifies exactly one incarnation.
  */
 declare const brand: unique symbol
 /** A type that the compiler tells apart from its base. */

@@ -1,4 +1,8 @@
-/** A view of an object with some properties replaced. Unlike a copy or a subclass, it works with private fields. */
+/**
+ * Builds objects that forward every use to another object, which is looked up again each time. For example, a client
+ * that a program holds keeps working in this way after its process has rejoined the system and the real client has been
+ * replaced. Unlike a copy or a subclass, forwarding also works for a class with private fields.
+ */
 
 /** Behaves like the object that `target` returns at that moment, except for the properties of `overrides`. */
 export function viewOf<Target extends object>(target: () => Target, overrides: Partial<Target>): Target {
@@ -11,8 +15,9 @@ export function viewOf<Target extends object>(target: () => Target, overrides: P
 }
 
 /**
- * An ordinary object with the class and the properties of `target()`, which passes each use on to what `target` returns
- * then. Unlike a view, it can be spread, and its methods can be taken apart or replaced.
+ * Returns an ordinary object with the class and the properties of `target()`. Each use is forwarded to the object that
+ * `target` returns at that moment. Unlike the proxy of `viewOf`, it can be spread, and its methods can be destructured
+ * or replaced.
  */
 export function forwardingTo<Target extends object>(target: () => Target): Target {
   const current = target as () => Record<PropertyKey, (...args: unknown[]) => unknown>
@@ -43,7 +48,7 @@ export function boundProperty(owner: object, key: string | symbol): unknown {
 /** The property under which a proxy gives the object that it stands for. */
 export const originalKey: unique symbol = Symbol('original')
 
-/** For code that knows objects by their identity. Any other value is returned as it is. */
+/** Unwraps a proxy of a function, for code that compares by identity. Any other value is returned as it is. */
 export function originalOf(value: unknown): unknown {
   return typeof value === 'function' ? (Reflect.get(value, originalKey) ?? value) : value
 }

@@ -1,6 +1,9 @@
 /**
- * Run-time checks of options and arguments, for programs without type checking. Each throws `option-invalid`. A value
- * that is valid but probably not meant gets a warning.
+ * Validates the options and arguments of the public API at run time, such as those with which a job is started. Callers
+ * may use plain JavaScript, and types cannot catch a mistake such as seconds in place of milliseconds.
+ *
+ * A failed check throws a `CardumenError` with the code `option-invalid`. A value that is valid but probably not meant
+ * only causes a warning.
  */
 import { CardumenError, invalidOption } from './cardumen-error.ts'
 import { excerptOf } from './excerpt.ts'
@@ -9,12 +12,15 @@ import { safeLine } from './safe-text.ts'
 /** Absent in a browser. A warning has no effect on the program, so it leaves a simulation deterministic. */
 declare const process: { emitWarning?(text: string, options: object): void } | undefined
 
-/** Names may be computed, so the memory of warnings needs a bound. */
+/** Each warning is printed once. Its text may contain a computed name, so the set of printed warnings needs a limit. */
 const warningsMax = 256
 const warned = new Set<string>()
 const comparedCharactersMax = 64
 
-/** As instants, these are in 2020 and 2039. Durations of 50 years and of 70 or more, which stand for "never", lie outside. */
+/**
+ * As times since 1970, these are in 2020 and 2039. A duration between them is almost certainly a date passed by
+ * mistake. The durations that people write for "never", 50 years or 70 and more, lie outside this range.
+ */
 const presentMsMin = 1.6e12
 const presentMsMax = 2.2e12
 /** An instant in 1973. A duration of up to three years is smaller. */
@@ -41,7 +47,7 @@ const nouns: Readonly<Record<NumberRule['kind'], string>> = {
   number: 'a finite number',
 }
 
-/** Makes the compiler name an option that the list lacks. */
+/** Causes a compile error that names the option, if `Names` lacks a key of `Options`. */
 type Complete<Options, Names extends readonly string[]> = [Exclude<keyof Options & string, Names[number]>] extends [
   never,
 ]
@@ -67,7 +73,10 @@ export function checkOptionNames<Options, const Names extends readonly string[]>
   throw new CardumenError('option-invalid', message, { hint: hints?.get(unknown) ?? guessFor(unknown, names) })
 }
 
-/** Every call of a service comes here, so this allocates nothing. */
+/**
+ * Returns the first option that is set but is not among `names`. It runs for every call of a service, so it allocates
+ * nothing.
+ */
 export function unknownOptionIn(options: object, names: readonly string[]): string | undefined {
   for (const name in options)
     if (!names.includes(name) && Object.hasOwn(options, name) && Reflect.get(options, name) !== undefined) return name
@@ -95,8 +104,8 @@ export function warn(code: string, text: string): void {
 }
 
 /**
- * A name is near if it differs in at most a third of its letters, or only in their order, or if one contains the other, as
- * `timeoutMs` does `timeout`.
+ * Suggests the valid name that a mistyped one probably means. A name qualifies if it differs in at most a third of its
+ * letters, or only in their order, or if one contains the other, as `timeoutMs` does `timeout`.
  */
 export function guessFor(given: string, names: readonly string[]): string | undefined {
   const typed = given.slice(0, comparedCharactersMax).toLowerCase()
@@ -130,7 +139,7 @@ export function editDistance(left: string, right: string): number {
   return above[right.length] ?? 0
 }
 
-/** The check of every time and count. */
+/** Checks a number against a rule, and returns it. All checks of times and counts end here. */
 export function checkNumber(name: string, value: unknown, rule: NumberRule, invalid: Refusal = invalidOption): number {
   if (!fits(value, rule)) throw invalid(name, value, expectationOf(rule))
   checkMagnitude(name, value, rule.kind, invalid)

@@ -1,5 +1,5 @@
 /**
- * Seeded randomness, so that a run can be repeated.
+ * Random numbers that follow from a seed, so that a simulated test can be repeated exactly.
  *
  * The generator is sfc32 (Doty-Humphrey, PractRand): 128 bits of state, fast in plain JavaScript, seeded by applying a
  * 32-bit mix to the seed. It is used for back-off and for choices among equals. Never use it for secrets: ports and keys

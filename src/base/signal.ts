@@ -1,5 +1,6 @@
 /**
- * Cancellation: the AbortSignal of Node and browsers, for layers that compile without the types of either.
+ * Types and helpers for cancellation with the standard AbortSignal. Most of Cardumen compiles without the type
+ * definitions of Node or of browsers, so this file declares what it needs of that class, under the name `Signal`.
  *
  * The empty global interface merges with the real one where that exists. So our `Signal` can be passed to `fetch`, and a
  * program's AbortSignal to us. Only the members listed here are used.
@@ -28,7 +29,10 @@ export function signalSource(): SignalSource {
   return new AbortController()
 }
 
-/** Returns a source that also aborts with the first of the signals that does. Abort or dispose of it, or they retain it. */
+/**
+ * Returns a source that also aborts as soon as any of the given signals does. Abort or dispose of it when done, or
+ * those signals keep it in memory.
+ */
 export function linkedSignal(...signals: readonly (Signal | undefined)[]): SignalSource & Disposable {
   const source = signalSource()
   for (const signal of signals) forwardAbort(signal, source)

@@ -1,6 +1,7 @@
 /**
- * Reads thrown values, which may be anything, including values that resist it: an object without a prototype, a getter
- * that throws, a revoked proxy. Nothing here throws, so a call that ran is always reported as having run.
+ * Inspects a thrown value safely, for example to record why a job has failed. User code can throw anything, including
+ * values that throw again when they are read: an object without a prototype, a getter that throws, a revoked proxy. The
+ * readers here never throw, so such a value cannot keep the outcome of a call from being reported.
  */
 
 const shownPartsMax = 100_000
@@ -51,7 +52,7 @@ export function asError(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(`a value that is not an Error was thrown: ${textOf(thrown)}`)
 }
 
-/** A value with very many parts is not shown. */
+/** Converts any value to text for a message. A value with very many nested items gets a placeholder instead. */
 export function textOf(value: unknown): string {
   const text = attempt(() => (Array.isArray(value) ? joined(value, { parts: shownPartsMax }) : String(value)))
   // Show the fields of an object that has no text of its own.
@@ -69,7 +70,7 @@ function joined(items: readonly unknown[], left: { parts: number }): string {
   }).join()
 }
 
-/** Every 100 characters count as a further part. */
+/** Charges one item to the budget in `left`, plus one for every 100 characters, and throws when that is used up. */
 function counted<Part>(part: Part, left: { parts: number }, key = ''): Part {
   left.parts -= 1 + (key.length + (typeof part === 'string' ? part.length : 0)) / 100
   if (left.parts < 0) throw new RangeError('too many parts')
@@ -90,7 +91,10 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof fieldOf(value, 'then') === 'function'
 }
 
-/** Capturing a stack is slow. An error that was sent has its own, and that of a wrapper would show only Cardumen's code. */
+/**
+ * Creates an error without capturing a stack, which is slow. An error from another process brings its own stack, and
+ * the stack of a wrapping error would show only Cardumen's code.
+ */
 export function withoutStack(make: () => Error): Error {
   const settings = Error as unknown as { stackTraceLimit?: unknown }
   const limit = settings.stackTraceLimit

@@ -1,4 +1,7 @@
-/** Lets one loop sleep until something has changed. */
+/**
+ * Lets one asynchronous loop sleep until other code tells it that something has changed. It is like a condition
+ * variable with a single waiter: the loop checks its condition, awaits `next`, and checks again.
+ */
 export class Wakeup {
   #resolve: (() => void) | undefined
 
@@ -15,7 +18,7 @@ export class Wakeup {
   /** A spurious call is harmless. */
   wake(): void {
     this.#resolve?.()
-    // V8 reports a second call to the host, which takes far longer than the first.
+    // Avoid resolving the promise twice: V8 reports that to Node, which takes far longer than the first call.
     this.#resolve = undefined
   }
 }

@@ -1,6 +1,8 @@
 /**
- * The thread on which an engine works, so that a busy program delays neither commits nor the renewal of leases: its
- * messages, and the main thread's side.
+ * The main thread's handle on the engine's worker thread, and the messages between the two. The *engine* is the
+ * system's database. Its thread renews the process's *leases*, its proofs of life, so that a program which blocks its
+ * event loop is not taken for dead. On SQLite, the thread also commits all writes, such as the start or the end of a
+ * job.
  *
  *     main   ── Request[] ──────────────►  thread     in the order of the calls
  *     main   ◄── answers ────────────────  thread     one per task, in the same order
@@ -83,7 +85,10 @@ interface TaskDone extends Done {
 
 export type Answer = TaskDone | { readonly kind: 'failed'; readonly failure: Failure }
 
-/** A revision stands for the usual answer, since a number costs far less to clone than an object. */
+/**
+ * The usual answer, a successful write that read nothing, is sent as just its revision. A number costs far less to
+ * clone than an object.
+ */
 type PackedAnswer = Answer | Revision
 
 export function packAnswer(answer: Answer): PackedAnswer {
@@ -106,12 +111,12 @@ export type Report =
   /** The thread gives up, because it cannot open the state, or can no longer reach it. */
   | { readonly kind: 'failed'; readonly failure: Failure }
 
-/** What a process has learnt about a server and its commits. */
+/** What the thread has learnt about the database server, and about the commits of other processes. */
 export interface News {
   readonly timeSample?: TimeSample
   /** The changed keys begin with these texts. */
   readonly topics?: readonly string[]
-  /** Wake hashes that narrow down which keys of these topics have changed (`postgres/keys/key-wake-hashes.ts`). */
+  /** Hashes that narrow down which keys under these prefixes have changed (`postgres/keys/key-wake-hashes.ts`). */
   readonly wakeHashes?: string
   /** The revisions that this news covers. They contain no other changes. */
   readonly span?: Span | undefined
@@ -168,7 +173,7 @@ export interface EngineThreadEvents {
   /** Transactions were committed, here or by another process. */
   onCommitted(news?: News): void
   onLeaseEnded(id: LeaseId): void
-  /** Standing writes were made. */
+  /** The thread found the main thread blocked, and made the writes that were registered for that case (`stand`). */
   onBlocked(): void
   onBackgroundError(task: string, error: CardumenError): void
   /** The thread died. */
@@ -239,7 +244,10 @@ export class EngineThread {
     this.#outbox.push(request)
   }
 
-  /** Sends a standing write ahead of the requests of this turn of the event loop, which may not end for a long time. */
+  /**
+   * Registers a *standing write*: a transaction that the thread commits if the main thread's event loop becomes blocked
+   * (`standing-writes.ts`). It is sent at once, because the current turn of the event loop may be the one that blocks.
+   */
   stand(transaction: Transaction, state: Int32Array): void {
     const request: StandingRequest = { kind: 'stand', transaction, state, awake: this.#awake }
     if (this.#failure === undefined) this.#worker.postMessage([request])

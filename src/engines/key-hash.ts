@@ -1,4 +1,9 @@
-/** Hashes of keys and of their first segments, with which a process finds out that a commit does not concern its watches. */
+/**
+ * Hashes database keys and their prefixes. A process can *watch* a prefix to be told of changes below it. By comparing
+ * these short hashes, it finds out cheaply that a commit concerns none of its watches.
+ *
+ * A key is a path, whose *segments* are separated by slashes. Its *topic* is its first two segments.
+ */
 
 /** The length of the first `count` segments with their slashes; 0 if the key has fewer slashes. */
 export function segmentsLength(key: string, count: number): number {

@@ -1,6 +1,10 @@
 /**
- * Transactions on their way to the engine's thread: one list of numbers, one text with all keys and leases, and one
- * buffer with all values. Cloning an object for each operation would cost more than committing it.
+ * Serialises transactions for the message from the main thread to the thread that commits them (`engine-thread.ts`). On
+ * SQLite, the transactions that start and finish a job pass through here.
+ *
+ * `postMessage` would clone an object for each operation, which costs more than committing it. So a batch of
+ * transactions is flattened into three things: `text` has all keys and lease ids, `values` has all bytes, and `fields`
+ * has numbers that give each operation's kind and say where its strings and bytes end.
  */
 import type { CheckedTransaction } from '../platform/checked-transaction.ts'
 import type { Condition, Operation, Transaction } from '../platform/engine.ts'
@@ -20,7 +24,9 @@ export interface PackedTransactions {
   readonly values: Uint8Array
 }
 
-/** Travels as JSON in the text. Each number in place of bytes says where they end in the buffer. */
+/**
+ * A write to a run, as it is put into `text` as JSON. Each byte array is replaced by the offset of its end in `values`.
+ */
 interface PackedRunWrite extends Omit<RunWrite, 'put' | 'parts'> {
   readonly put?: { readonly facts: RunFacts; readonly details: number; readonly input?: number | undefined } | undefined
   readonly parts?: readonly { readonly name: string; readonly value?: number | undefined }[] | undefined

@@ -1,6 +1,11 @@
 /**
- * What the real engines have in common on the main thread: they check writes, hold leases that a thread renews
- * (`engine-thread.ts`), and end once, by `close` or by a failure. Each adds how it reads, commits and watches.
+ * The base class of the real engines. An *engine* is the database that holds a system's jobs and other shared state,
+ * and each has a worker thread beside the main one (`engine-thread.ts`).
+ *
+ * This class is the part that they share on the main thread. It validates writes, and shuts down exactly once, by
+ * `close` or after a failure. It also tracks this process's *leases*. A lease is a proof of life that the thread keeps
+ * renewing; when it ends, the rows that were written under it are deleted. A subclass adds how to read, commit and
+ * watch.
  */
 import { warnOnProcess } from '../os/process-warning.ts'
 import { BackgroundErrors } from '../base/background-errors.ts'
@@ -16,7 +21,7 @@ import { SharedStandingWrite } from './standing-writes.ts'
 import { realDateMs } from '../os/own-reading.ts'
 
 /**
- * A deadline is two BigInt64 values. The first is in microseconds of the monotonic clock, and 0 once the lease has
+ * A lease's expiry is two BigInt64 values. The first is in microseconds of the monotonic clock, and 0 once the lease has
  * ended. That clock stops while the machine is suspended, but a remote engine keeps running. So a remote engine also
  * sets the second value, in milliseconds of the wall clock, and the earlier of the two counts.
  */
@@ -28,7 +33,7 @@ export abstract class ThreadedEngine {
   protected startedThread: EngineThread | undefined
   readonly #startThread: () => EngineThread
   readonly #leases = new Map<LeaseId, HeldLease>()
-  /** The standing writes that have a listener. */
+  /** The writes registered with `whenBlocked` whose caller wants to be told when they have been made. */
   readonly #awaited = new Map<SharedStandingWrite, () => void>()
   #failure: CardumenError | undefined
   #writeCount = 0

@@ -1,8 +1,14 @@
 /**
- * A member of a system: connects the kernel's parts (links, calls, membership, names, services) in one process.
+ * A *member* is a process that has joined a system, such as a worker or a program that starts jobs. This class is its
+ * identity and its means of calling other members. All higher services, including durable runs, are built on one.
  *
- * It owns these parts and passes events between them. It decides little itself: a member whose row is gone is dead, and
- * everything that waits for it is told. It starts no process and opens no file; entry points pass in the platform.
+ * To join, a member takes a *lease* from the engine (the shared database), and writes a row about itself under it. If
+ * the lease is not renewed, the row is deleted. The others then treat the member as dead: calls to it fail, and what it
+ * owned can be taken over. If the process is in fact still running, it ends as `expelled`.
+ *
+ * The class creates the kernel's parts, and passes events between them: *links* (connections to peers), calls, the list
+ * of members, the names of services, and *ports* (the addresses of services). It decides little itself. It starts no
+ * process and opens no file. All I/O comes through `MemberPlatform`, so the same code runs in the simulator.
  */
 import type { CallScope } from '../platform/call-scope.ts'
 import type { Clock } from '../platform/clock.ts'
@@ -89,7 +95,9 @@ export interface MemberOptions {
   readonly role?: MemberRole | undefined
   /** The name of the command, with the roles `command` and `mount`. */
   readonly command?: string | undefined
-  /** True: the member is marked as a caller until `reach.beginServing`. */
+  /**
+   * If true, the member counts as a pure client, and avoids taking on duties for others, until `reach.beginServing`.
+   */
   readonly isCaller?: boolean
   /** How long this member may be paused before it is considered dead. Default 10,000. */
   readonly leaseTtlMs?: number
@@ -454,7 +462,10 @@ export class Member implements AsyncDisposable {
     return await this.#hosting.accept(service, onArrival)
   }
 
-  /** Makes a capability with all rights for an object of a kept identity, whichever member serves it now. */
+  /**
+   * Makes a capability with all rights for an object of a server whose port and key are stored under the name
+   * `identity`. It is valid whichever member runs that server.
+   */
   async keptCapability(identity: string, object: number): Promise<Capability> {
     return await (await this.issuer(identity)).mint(object)
   }
@@ -516,7 +527,7 @@ export class Member implements AsyncDisposable {
     return this.#membership.endpointsOf(this.address)
   }
 
-  /** The level of a live member's release, as far as its row tells. */
+  /** The compatibility number of a live member's release (`base/version.ts`), as far as its row tells. */
   levelOf(member: Address): number | undefined {
     return this.#membership.levelOf(member)
   }
@@ -657,7 +668,7 @@ export class Member implements AsyncDisposable {
     this.ownership.onLapsed()
   }
 
-  /** Without listeners the machines have no hook, so tracing costs nothing. */
+  /** Without listeners, the protocols' state machines get no hook, so tracing costs nothing. */
   #setTraceHook(): void {
     const tell = (event: TraceEvent): void => this.traces.tell({ ...event, sequence: ++this.#eventsTraced })
     const hook = this.traces.count > 0 ? tell : undefined
@@ -763,7 +774,8 @@ export class Member implements AsyncDisposable {
   async #onUnreachable(peer: Address, error: CardumenError, everUp: boolean): Promise<void> {
     if (!(await this.isMember(peer))) return this.#dropPeer(peer)
     this.#suspect(peer)
-    // A refusal lasts until someone acts, so unsent calls soon fail. Those that may have arrived wait for their result.
+    // If the peer was never reached or has refused the connection, that is likely to last, so calls that were not sent
+    // yet fail soon. Calls that may have arrived keep waiting for their result.
     if (!everUp || error.code !== 'unreachable') this.#calls.onUnreachable(peer)
     if (!everUp) this.#driver.call({ kind: 'unreachable', peer })
   }

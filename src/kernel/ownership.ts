@@ -1,12 +1,17 @@
 /**
- * Decides which member owns a thing, and fences its former owners. Kept ports, locks, leaders and runs all use this.
+ * Makes sure that only one process at a time acts as the owner of something, such as a lock, a leadership or a durable
+ * run. A former owner that was paused or cut off must not be able to write after another has taken over.
  *
- * A member owns a thing as long as one row of the engine has the revision that the member knows, and every write for
- * the thing has that as a condition. Usually the row is under the member's lease, so it is free when the lease ends.
- * Where there are very many things, each one's own row is the fence, and the member that takes over rewrites it.
+ * Ownership is a row in the engine (the shared database). The owner remembers the row's *revision*, the number of its
+ * last write. Each of its writes has the condition that the row still has that revision, and this condition is the
+ * *fence*. Usually the row is written under the process's *lease*, its proof of life, so the row is deleted when the
+ * process dies. Where there are very many things, each one's own row is the fence, and a new owner rewrites it.
  *
- * Only the engine decides whether a write counts. Signals tell work in progress to stop, which a paused process learns
- * late; stores outside the engine therefore check a token.
+ * Only the engine decides whether a write counts. Abort signals also tell work in progress to stop, but a paused
+ * process sees them late. A store outside the engine must therefore check a fencing token (`tokenOf`).
+ *
+ * The *lease guard* (`lease-guard.ts`) *lapses* shortly before an unrenewed lease could expire, and holds again if a
+ * late renewal succeeds. A write is *in doubt* if its answer was lost, so that it may have been committed.
  */
 import { backoffMs } from '../base/backoff.ts'
 import { isTemporaryFor } from '../base/temporary-errors.ts'
@@ -38,12 +43,16 @@ export const grantsPerRevision = 1_024
 const retryDelayMsMin = 20
 const retryDelayMsMax = 500
 
-/** The number by which other stores tell a later owner from an earlier one. */
+/**
+ * The fencing token: a number that is greater for each later owner, so that an outside store can refuse an earlier one.
+ * @param grants - distinguishes successive owners within one revision.
+ */
 export function tokenOf(at: Revision, grants = 0): number {
   assert(grants < grantsPerRevision, 'the tokens of one revision stay below those of the next')
   return at * grantsPerRevision + grants
 }
 
+/** The row that a process writes in order to become the owner. */
 export interface Claim {
   readonly key: string
   /** Must be unique to this member, so that it can safely delete the row after a write whose outcome is unknown. */
@@ -67,6 +76,7 @@ export interface OwnershipOptions {
   readonly leaseGuard?: LeaseGuard | undefined
 }
 
+/** Acquires ownership under the lease of one member (a process that has joined the system). */
 export class Ownership {
   readonly leaseId: LeaseId
   readonly #options: OwnershipOptions
@@ -223,7 +233,10 @@ export class Ownership {
     this.#abandoned.close()
   }
 
-  /** Removes the rows of a claim if it stays in doubt whether `write` has written them. */
+  /**
+   * Calls `write`. If that fails and may nevertheless have been committed, the claim's rows are deleted in the
+   * background.
+   */
   async #claiming<Result>({ key, value, also = [] }: Claim, write: () => Promise<Result>): Promise<Result> {
     // The pending deletion of an earlier claim with the same value would also delete this claim.
     if (this.#abandoned.has({ key, value })) await this.#abandoned.deleteAll()

@@ -1,8 +1,10 @@
 /**
- * Waits on a given clock, for `system.sleep`, so that it also works in a simulation, where no real time may pass.
+ * Waiting with a time limit: `sleep`, and `settlesWithin`, which waits for a promise. Both take the clock as an
+ * argument, so they also work in a simulation, where time is virtual. This is the plain `system.sleep`, which is not
+ * durable.
  *
- * The wait ends early when its signal aborts, and then frees its timer. It does not end when the member leaves: a
- * program that needs that also awaits `system.ended`.
+ * A wait ends early when its signal aborts, and then frees its timer. It does not end when the process leaves the
+ * system: a program that needs that also awaits `system.ended`.
  */
 import { checkNumber } from '../base/option-checks.ts'
 import type { Clock } from '../platform/clock.ts'

@@ -1,9 +1,14 @@
 /**
- * Enters and leaves the contexts of AsyncLocalStorage.
+ * Helpers for Node's AsyncLocalStorage, which carries values along a chain of asynchronous calls. Cardumen uses it so
+ * that code inside a job or a handler can find out which job or call it belongs to.
+ *
+ * This file provides a faster way to enter such a context. It also provides a way to leave all contexts, so that
+ * Cardumen's long-lived timers and sockets do not inherit that of the application's request which happened to create
+ * them.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 
-/** The context in which it was created. */
+/** Captures the asynchronous context in which it is created, so that `runInAsyncScope` can return to it later. */
 export class SavedContext extends AsyncResource {
   constructor() {
     super('cardumen')
@@ -16,8 +21,8 @@ export class SavedContext extends AsyncResource {
 }
 
 /**
- * A framework may load this module during a request, and Node has no call that leaves all storages. It keeps them under
- * the resource's symbol `context_frame`.
+ * An empty context. A web framework may load this module during a request, so the context that is captured here may not
+ * be empty. Node has no API to leave all storages, so we clear the symbol `context_frame`, under which it keeps them.
  */
 const outside = new SavedContext()
 for (const key of Object.getOwnPropertySymbols(outside))
@@ -33,7 +38,10 @@ export function outsideRequests<Result>(run: () => Result): Result {
   return outside.runInAsyncScope(run)
 }
 
-/** AsyncLocalStorage's own `run` copies the context to enter it and again to leave it: a tenth of a small call. */
+/**
+ * An AsyncLocalStorage with a faster `run`. Node's own copies the context to enter it and again to leave it, which
+ * takes a tenth of the time of a small call.
+ */
 export class QuickStorage<Value> extends AsyncLocalStorage<Value> {
   override run<Result, Args extends readonly unknown[]>(
     value: Value,

@@ -1,5 +1,9 @@
 /**
- * The real clock and timers.
+ * Implements the interface `Clock` with the machine's real time and Node's timers. Cardumen's services read the time
+ * and set timers through a `Clock`, so that the simulator can give them a virtual one instead.
+ *
+ * `now` is monotonic and measures durations, while `wallMs` is the time since 1970. Callbacks run in an empty
+ * AsyncLocalStorage context, so they do not inherit that of the request which set the timer.
  */
 import { performance } from 'node:perf_hooks'
 import type { Cancel, Clock } from '../platform/clock.ts'
@@ -7,7 +11,10 @@ import { type Instant, instant } from '../base/identifiers.ts'
 import { outsideRequests } from './async-scope.ts'
 import { realDateMs } from './own-reading.ts'
 
-/** A power of two, so that adding whole milliseconds is exact. A rounding error would lengthen a deadline on the wire by 1 ms. */
+/**
+ * `now` is rounded down to this fraction of a millisecond. It is a power of two, so that adding whole milliseconds is
+ * exact in floating point. A rounding error would lengthen a deadline that is sent to a peer by 1 ms.
+ */
 const ticksPerMs = 4_096
 
 export const hostClock: Clock = {

@@ -1,6 +1,10 @@
 /**
- * Lets Cardumen read the real time while a durable function calls it. The function itself may get a recorded time from
- * `Date`: see `src/work/node/replayed-globals.ts`.
+ * Lets Cardumen's own code read the real time while it is called from a user's durable function.
+ *
+ * Such a function is *replayed* after a crash or a wait: it runs again from the start, and must see the same values as
+ * before. So globals such as `Date.now` are replaced by wrappers that record their results and return them again
+ * (`src/work/node/replayed-globals.ts`). Cardumen's own readings, as for a timeout, must be neither recorded nor
+ * replayed. `readOwn` sets a flag that tells the wrappers to pass the call through.
  */
 const stateKey = Symbol.for('cardumen.reading.own')
 
@@ -19,7 +23,7 @@ export function unwrapped<Value>(value: Value): Value {
   return mark !== undefined && mark.wrapper === value ? mark.original : value
 }
 
-/** Calls `read`, which gets no recorded value and records none. */
+/** Calls `read` with recording and replay turned off, so that it gets real values. */
 export function readOwn<Value>(read: () => Value): Value {
   const before = ownReading.isUnderWay
   ownReading.isUnderWay = true

@@ -1,8 +1,14 @@
 /**
- * Executes one transaction on a table of entries. All engines share this code, so a transaction means the same in each.
+ * Defines what a transaction does. The *engine*, the system's database, maps keys to values, and its transactions are
+ * like those of etcd: if all `conditions` hold, the operations in `then` are applied, and otherwise those in
+ * `otherwise`. A transaction can also write durable runs, which is how a job is started or finished. Each transaction
+ * that writes gets a *revision* from a growing counter.
  *
- * Conditions and leases are checked before anything is written. So where several transactions share a commit, one of
- * them never has to be undone on its own. This code does not know where entries are stored, or when they reach the disk.
+ * The engines share this code, so a transaction means the same in each. They supply the storage as a
+ * `TransactionTable`, and decide when it reaches the disk.
+ *
+ * Conditions and leases are checked before anything is written. So where several transactions share one commit of the
+ * database, none of them ever has to be rolled back on its own.
  */
 import { equalBytes } from '../base/bytes.ts'
 import type { Revision } from '../base/identifiers.ts'
@@ -19,17 +25,23 @@ export interface TransactionTable {
   put(key: string, value: Uint8Array, lease: LeaseId | undefined): void
   /** False if the key was absent. */
   delete(key: string): boolean
-  /** For a table below the store on ordered keys. False if no key had the prefix. */
+  /**
+   * Deletes all keys with this prefix, and returns false if there were none. Only an engine that keeps its runs as
+   * ordinary keys needs it.
+   */
   deleteBelow?(prefix: string): boolean
   /** Ends a transaction that wrote, and returns its revision. */
   advance(): Revision
 }
 
-/** The runs, as seen inside a commit, in an engine where their versions are revisions. */
+/**
+ * The durable runs, as seen inside a commit. It is for an engine in which a run's version is the revision of its last
+ * write.
+ */
 export interface RunTransactionTable {
   /** Whether all their conditions hold. */
   accepts(writes: readonly RunWrite[]): boolean
-  /** Follows `accepts` of the same writes. */
+  /** Call it only after `accepts` has returned true for the same writes. */
   apply(writes: readonly RunWrite[]): void
 }
 
@@ -49,7 +61,10 @@ export interface LeaseLost {
   readonly failure: { readonly code: 'lease-lost'; readonly message: string; readonly executed: 'no' }
 }
 
-/** Deletes all keys that begin with `key`. Only the store on ordered keys sends it, so `Engine.transact` does not take it. */
+/**
+ * Deletes all keys that begin with `key`. It is internal to the run store that keeps runs as ordinary keys, so
+ * `Engine.transact` does not take it.
+ */
 interface PrefixDeletion {
   readonly kind: 'delete'
   readonly key: string

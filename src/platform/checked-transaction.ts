@@ -1,6 +1,9 @@
 /**
- * Checks the arguments of engine calls against the limits in `engine.ts`. Every engine uses these checks, so all
- * refuse the same input.
+ * Validates a transaction before the engine (the system's database) executes it, as when a job is started or records a
+ * step. It checks keys, values and the number of operations against the limits in `engine.ts`, and that each write to a
+ * run is well formed. Every engine uses these checks, so all of them refuse the same input.
+ *
+ * The file also copies transactions, for an engine that keeps one after the call has returned.
  */
 import { CardumenError, invalidOption } from '../base/cardumen-error.ts'
 import { toUtf8 } from '../base/text.ts'
@@ -128,7 +131,10 @@ function flawOf({ ifVersion, put, parts = [], removes }: RunWrite): string | und
   return undefined
 }
 
-/** Returns their size. A fact that a database refuses would fail all transactions that share its commit. */
+/**
+ * Checks a run's *facts*, the fields that become columns, and returns their size. If the database itself refused one,
+ * all transactions that share the commit would fail.
+ */
 function checkFacts(facts: RunFacts): number {
   const { priority, order, startedAtMs, atMs, dueMs = 0, deadlineMs = 0, expiresMs = 0 } = facts
   if (!Number.isSafeInteger(priority) || !Number.isSafeInteger(order))

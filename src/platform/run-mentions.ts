@@ -1,26 +1,40 @@
 /**
- * Shows the collector of files the capabilities that are written to runs. The collector watches the engine's log, which
- * runs bypass. So a transaction whose runs mention a capability also puts the mentions under one key.
+ * Keeps a stored file from being garbage-collected while a durable run refers to it, for example in a job's arguments.
  *
- * A *mention* is the beginning of a capability, as bytes or in base64: the version, a random port of 16 bytes, and an
- * object number of 16 bytes whose first 9 are zero. It grants nothing. Other data that looks like one costs only the put.
+ * A file is referred to by a *capability*, a token that names it and grants rights to it. The *collector* deletes files
+ * whose capability is stored nowhere. It notices newly stored ones by watching the engine's log of changed keys, but
+ * writes to runs do not appear in that log. So every write to a run is scanned here. If it contains capabilities, the
+ * transaction also puts their beginnings under one ordinary key, where the collector sees them.
+ *
+ * Such a beginning is a *mention*. It has the version, a random port of 16 bytes, and an object number of 16 bytes
+ * whose first 9 are zero, either as bytes or in base64. It grants no rights. Other data that looks like one costs only
+ * the put.
  */
 import { concatBytes } from '../base/bytes.ts'
 import { toUtf8 } from '../base/text.ts'
 import type { CheckedTransaction } from './checked-transaction.ts'
 import type { RunWrite } from './run-store.ts'
 
-/** The value that remains keeps no file. The collector empties it when no run mentions a file or a directory. */
+/**
+ * The key under which mentions are put. Only the write matters: the value that stays there protects no file. The
+ * collector empties it when no run mentions a file or a directory.
+ */
 export const runMentionsKey = 'file-upkeep/mentioned'
 
 const none = new Uint8Array(0)
 const letterA = 0x41
 const asBytes = { first: 1, zero: 0, zerosStart: 17, zerosEnd: 26, length: 33 }
 const inBase64 = { first: letterA, zero: letterA, zerosStart: 23, zerosEnd: 34, length: 44 }
-/** No random port has more zeros, but an array of small numbers does. */
+/**
+ * A match with more zeros than this in its port is ignored. A random port never has so many, but an array of small
+ * numbers does.
+ */
 const portZerosMax = 11
 
-/** The put does not count for the limits of the transaction, since the writer knows nothing of it. */
+/**
+ * Adds the put of the mentions, if there are any. It does not count towards the limits of the transaction, since the
+ * caller knows nothing of it.
+ */
 export function withRunMentions(checked: CheckedTransaction): CheckedTransaction {
   const { transaction, sizeBytes } = checked
   if (transaction.runs === undefined) return checked
@@ -32,7 +46,7 @@ export function withRunMentions(checked: CheckedTransaction): CheckedTransaction
   }
 }
 
-/** One after another. */
+/** All mentions in these writes, concatenated. */
 export function mentionsIn(writes: readonly RunWrite[]): Uint8Array {
   const mentions: Uint8Array[] = []
   for (const write of writes) findInWrite(write, mentions)

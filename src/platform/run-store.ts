@@ -1,16 +1,25 @@
 /**
- * The run store: where an engine keeps durable runs and their queues. It knows order, limits and fences. It knows nothing
- * of attempts, undos or children, which TypeScript decides.
+ * The interface of the *run store*: the part of an engine (the system's database) that keeps durable runs and queues. A
+ * *run* is one invocation of a durable function, and a job is a run in a queue. Starting a job writes a run in the
+ * state `ready`. A worker then *claims* it, which makes it `running` with that worker as its owner, and later writes
+ * its outcome. The store decides which runs a claim gets, and rejects writes that are based on an outdated version. It
+ * knows nothing of retries, undos or child runs, which the code in `src/work/` decides.
  *
- * A run has *facts*, by which the store chooses, counts and finds it. Everything else is bytes: its `input`, which is
- * written once, its `details`, and named *parts*, such as the pages of its journal and the items of its inbox.
+ * A run has *facts*: the fields by which the store chooses, counts and finds it. Everything else is opaque bytes: its
+ * `input`, which is written once, its `details`, and named *parts*, such as the pages of its journal (the log of its
+ * steps) and the messages in its inbox.
  *
- * Runs are written by `Engine.transact` (`Transaction.runs`), so one commit can hold runs and keys. Claims and
- * transactions with runs of one engine object are executed in the order of the calls, and those that wait together share
- * a commit. Errors and durability are the engine's: nothing is acknowledged or read before it is durable, and a write in
- * doubt is never committed after a later one. On ordered keys, a claim reads before it writes, so a later transaction
- * or a claim for another module may overtake it. Any store may move an unsent claim behind transactions that only write
- * runs with `ifVersion`. Across those and other claims, it may merge it into a later one of the same worker, scope and `others`.
+ * Runs are written by `Engine.transact` (`Transaction.runs`), so one commit can hold both runs and ordinary keys.
+ * Errors and durability are the engine's. Nothing is acknowledged or read before it is durable, and a write whose
+ * answer was lost (one *in doubt*) is never committed after a later one.
+ *
+ * The claims and the transactions with runs of one engine object are executed in the order of the calls, and those that
+ * wait together share a commit. There are these exceptions:
+ * - In the store that keeps runs as ordered keys, a claim reads before it writes. So a later transaction, or a claim
+ *   for another module, may overtake it.
+ * - Any store may move an unsent claim behind transactions that only write runs with `ifVersion`.
+ * - Across those transactions and other claims, a store may merge an unsent claim into a later one of the same worker,
+ *   scope and `others`.
  *
  * Every store passes `test/conformance/run-store.ts`. Texts are any well-formed Unicode, and sort by their code points.
  */
@@ -30,7 +39,10 @@ export const claimedPartBytesMax = 65_536
 /** A queue records its endings for this long after a call of `endings`, and keeps each for this long. */
 export const endingsKeptMs = 300_000
 
-/** On SQL, one piece of background work ends with the row that reaches either limit. */
+/**
+ * In a SQL database, background work proceeds in batches, called *pieces*. A piece ends with the row that reaches
+ * either limit.
+ */
 export const pieceRowsMax = 2_048
 export const pieceBytesMax = 2_097_152
 
@@ -112,18 +124,24 @@ export interface RunFacts {
   /** Set while the run is running. */
   readonly owner?: string | undefined
   /**
-   * The run was running, and keeps its place in its queue. If it is waiting, it *backs off*, and has a `dueMs`. A claim
-   * clears this.
+   * The run was running before, and keeps its position in its queue. If it is waiting, it *backs off* before another
+   * attempt, and has a `dueMs`. A claim clears this.
    */
   readonly isInterrupted?: true | undefined
-  /** The run counts for the limits of its queue while that has `keepSlot`. Never set for a finished run. */
+  /**
+   * The run counts towards its queue's concurrency even while it waits, as long as the queue has `keepSlot`. Never set
+   * for a finished run.
+   */
   readonly keepsSlot?: true | undefined
   /**
-   * The key of the run whose slot this one shares, while that keeps a slot in the same queue. It is another run's, and
-   * has at most 255 characters. Never set for a finished run, or beside `flag`.
+   * The key of another run, an ancestor, whose concurrency slot this run shares while that run keeps a slot in the same
+   * queue. It has at most 255 characters. Never set for a finished run, or together with `flag`.
    */
   readonly lender?: string | undefined
-  /** The run is claimed as one of the implicit queue, without a group and with priority 0. It takes only a kept slot. */
+  /**
+   * The limits of the run's queue do not apply to it: it is claimed as one of the implicit queue, without a group and
+   * with priority 0. It takes only a kept slot.
+   */
   readonly isExempt?: true | undefined
   /** When someone must act on a run that has no owner. A claim clears it. */
   readonly deadlineMs?: number | undefined
@@ -131,7 +149,10 @@ export interface RunFacts {
   /** The version of the code that the run needs. */
   readonly pin?: string | undefined
   readonly tags?: readonly string[] | undefined
-  /** Marks the few runs that a duty must find. With `triggered`, an expiry triggers a look at the run, and not its removal. */
+  /**
+   * Marks the few runs that a background task must be able to find. When a run with `triggered` expires, it is examined
+   * instead of removed.
+   */
   readonly flag?: 'incompatible' | 'unreadable' | 'triggered' | 'owing' | undefined
   /** The attempt's number from the second on, and the error in one line. The store only keeps these, for operators. */
   readonly attempt?: number | undefined
@@ -141,8 +162,9 @@ export interface RunFacts {
 export interface RunEntry {
   readonly key: string
   /**
-   * The fence. Each put and each claim gives the run a version above all earlier ones of its key: across a removal, the
-   * conversion, a restore, a migration and a failover.
+   * The number for optimistic locking (`RunWrite.ifVersion`), which keeps a former owner from writing. Each put and
+   * each claim gives the run a version above all earlier ones of its key. That also holds across a removal, a
+   * conversion of the stored format, a restore, a migration and a failover.
    */
   readonly version: number
   readonly facts: RunFacts
@@ -226,7 +248,7 @@ export interface PartWrite {
 
 export type Among = { readonly only: readonly string[] } | { readonly except: readonly string[] }
 
-/** The runs that some workers take. */
+/** Describes which runs a worker can execute: those of one module, in some queues and with some routes. */
 export interface Scope {
   readonly module: string
   readonly queues: Among
@@ -234,7 +256,9 @@ export interface Scope {
 }
 
 /**
- * A worker's free slots for one scope. A run is *due* if it is ready, or waiting with a `dueMs` up to `nowMs`.
+ * What a worker sends with a claim: how many free slots it has for one scope. The rules below say which runs it gets.
+ * A run is *due* if it is ready, or waiting with a `dueMs` up to `nowMs`. A *group* is a label, such as a customer's
+ * id, by which a queue shares out its capacity fairly. A group's *turn* is its position in that rotation.
  *
  * **Queues** give one run each in turn, in the order of their ids, from the first after `afterQueue` and around. A queue
  * that is paused or held at `nowMs` gives none.
@@ -282,13 +306,13 @@ export interface Offer extends Scope {
   /** The functions that are declared to have steps. */
   readonly marked: readonly string[]
   /**
-   * The worker has no slots for these runs yet. The claim ends before the first queue with limits that it comes to. Its
-   * worker does not wait for work afterwards, so it counts as busy however few runs it gets.
+   * The worker is prefetching, and has no slots for these runs yet. The claim ends before the first queue with limits
+   * that it comes to. The worker does not wait for work afterwards, so it counts as busy however few runs it gets.
    */
   readonly isAhead?: boolean
   /**
-   * The worker sends this claim only in case its unanswered one turns out to be full. If that one leaves room and is
-   * unlimited, the store may answer this one like it, with no runs.
+   * The worker has an earlier claim that is still unanswered, and sends this one only in case that fills all its slots.
+   * If that one leaves slots free and meets no limit, the store may answer this one like it, with no runs.
    */
   readonly isFollowUp?: boolean
 }
@@ -309,7 +333,7 @@ export interface Claimed {
   readonly retryInMs: number | undefined
   /** The claim has met no limit, and `until` reports work at once. So the end of a run is no reason for another claim. */
   readonly isUnlimited?: true
-  /** A claim ahead has ended at a queue with limits, which may or may not have a run. */
+  /** A claim with `isAhead` has stopped at a queue with limits, which may or may not have a run. */
   readonly hasMetLimits?: true
 }
 
@@ -408,11 +432,13 @@ export type QueueChange =
 
 export interface Ending {
   readonly key: string
+  /** The state that the run has entered. */
   readonly state: FinishedState
   /** The run's `atMs`, or the store's time for a run that has stopped. */
   readonly atMs: number
 }
 
+/** An event that `RunStore.until` can wait for. */
 export type Subject =
   /**
    * The offer, whose claim has just returned fewer than `runsMax` runs, may get another run or an earlier `retryInMs`
@@ -428,12 +454,15 @@ export type Subject =
   | { readonly kind: 'deadline'; readonly beforeMs: number }
   | { readonly kind: 'ending'; readonly queue: string; readonly cursor: number }
 
-/** Whether the worker may wait for work after this claim. */
+/** Whether the claim got all that there was to get, so that the worker may now wait for new work. */
 export function hasLeftRoom({ runsMax }: Offer, claimed: { runs: readonly unknown[]; isExhausted?: boolean }): boolean {
   return claimed.runs.length < runsMax || claimed.isExhausted === true
 }
 
-/** A run's further tags are inherited, and never change. Every store has room for them beyond the limit of a transaction. */
+/**
+ * Only this many of a run's tags count towards the size of a transaction. Any further ones are inherited and never
+ * change, and every store allows for them beyond that limit.
+ */
 const countedTagsMax = 10
 
 /** What a write counts towards `operationsPerTransactionMax`. A transaction within that limit fits every store. */

@@ -1,9 +1,12 @@
 /**
- * A function while it runs for a caller elsewhere: its signal, and the items and progress that it sends before its
- * result. Jobs, tasks of a pool, threads, processes and the simulator share this; only the way to the caller differs.
+ * The link between a function that is executing and its caller on another thread or in another process. It holds the
+ * function's abort signal, and sends what the function produces before its result: the items that a generator yields,
+ * and reports of progress. Jobs, tasks of a pool, threads, processes and the simulator all use it, each with its own
+ * `JobOutput` as the transport.
  *
- * Items are sent against credit, so a slow reader pauses the generator. Progress cannot wait for credit, since a
- * synchronous function never sees an answer. It is limited by time instead, and the latest report always arrives.
+ * Items have flow control. Only a limited number may be unread, which is the sender's *credit*, so a slow reader pauses
+ * the generator. Progress cannot work that way, since a synchronous function never gets to see an acknowledgement. It
+ * is rate-limited instead: reports may be dropped, but the latest always arrives.
  */
 import { CardumenError } from '../base/cardumen-error.ts'
 import { itemsOf } from '../base/generator-call.ts'
@@ -50,7 +53,9 @@ export class RunningJob {
   readonly #ahead: number[] = []
   #aheadBytes = 0
   #resume: (() => void) | undefined
-  /** When the reports sent so far would have been due, at one in each interval. */
+  /**
+   * The state of the rate limit: the time by which all reports so far would have been sent, at one in each interval.
+   */
   #reportsDueMs: number | undefined
   #heldReport: { value: unknown; readonly cancel: Cancel } | undefined
 
@@ -145,7 +150,7 @@ export class RunningJob {
     try {
       if (held !== undefined) this.#output?.send('progress', held.value)
     } catch {
-      // The call that made the report has returned, so it is skipped like those before it.
+      // The value cannot be sent. Its `report` call has already returned and cannot throw, so the report is dropped.
     }
   }
 

@@ -1,6 +1,10 @@
 /**
- * What the SQL views show of a page of a journal. SQL cannot decode MessagePack, so the page's last field is a text: a
- * JSON array of summaries, followed by its size in bytes. A view finds it from the end of the page.
+ * Makes the steps of a run visible to the SQL views that operators query.
+ *
+ * A run records its steps in its *journal*, which is stored in *pages* of MessagePack. SQL cannot decode that. So each
+ * page has a text as its last field: a JSON array with short summaries of its steps, followed by the size of that JSON
+ * in bytes, as six digits. A view reads the size from the end of the page, and so finds the JSON without decoding the
+ * rest.
  */
 import { fromUtf8Lenient, toUtf8 } from '../base/text.ts'
 
@@ -13,7 +17,10 @@ export const summarySizeDigits = 6
 /** A page has fewer entries than this. */
 export const positionsPerPage = 10_000
 
-/** It is stored, so items may only be added at the end. It never has an argument or a result. */
+/**
+ * One step as the views show it, without its arguments or result. This is a stored format, so items may only be added
+ * at the end.
+ */
 export type StepSummary = readonly [
   name: string,
   occurrence: number,
@@ -31,7 +38,10 @@ export function summaryFieldOf(summaries: readonly StepSummary[]): string {
   return json + String(sizeBytes).padStart(summarySizeDigits, '0')
 }
 
-/** The field at the end of a part, with another text for each error. Undefined unless the part is a page that has one. */
+/**
+ * Extracts the summary field from a stored page, and replaces each error text in it by `errorOf(text)`. Returns
+ * undefined if this part of the run is not a page of the journal, or has no such field.
+ */
 export function summaryFieldIn(
   name: string,
   part: Uint8Array,

@@ -1,4 +1,8 @@
-/** A stored run names its code by a module. For a function of a work, that is `work:` and the name of the work. */
+/**
+ * Converts between the name of a work and the `module` field of a stored run, which tells workers where the run's code
+ * is. A *work* is a named set of durable functions, made with `defineWork`. Its runs have the module `work:<name>`. Any
+ * other module names a source file.
+ */
 const workScheme = 'work:'
 
 export function workModuleOf(name: string): string {

@@ -1,15 +1,16 @@
 /**
- * The members that one `System` is, one after another.
+ * Lets a program keep using its `System` object after its process was taken for dead and had to join again.
  *
- * Every end of a member is final, and its services (`Parts`) close with it. So a system that has lost its lease joins as
- * a new member with new services, and no old work can continue under the new lease. Only what the program holds is
- * carried over, in one of three ways:
+ * A process takes part in a system as a *member*, which stays alive by renewing a *lease* in the database. After a long
+ * pause or outage the lease expires, and other workers take over the member's jobs. That end is final, and the member's
+ * services (`Parts`) close with it. The process then joins as a new member with new services, so no old work can
+ * continue under the new lease. Only what the program holds is carried over, in one of three ways:
  *
- *   a client    `follow`    each call goes to the current member, and waits at the `gate` while there is none
- *   a server    `keep`      it is started again on each new member, until it is closed
- *   a loop      `repeat`    it waits for the next member, and continues there
+ * - A client (`follow`) sends each call to the current member. While there is none, calls wait at the `gate`.
+ * - A server (`keep`) is started again on each new member, until it is closed.
+ * - A loop (`repeat`) waits for the next member, and continues there.
  *
- * A system that never joins again gets the services' own objects, with nothing in between.
+ * If rejoining is turned off, the program gets the services' own objects, with no wrapper in between.
  */
 import { backoffMs } from '../base/backoff.ts'
 import { isCardumenError } from '../base/cardumen-error.ts'
@@ -96,7 +97,10 @@ export class Memberships {
     }
   }
 
-  /** @param overridesOf - replaces the methods that return further clients, or run a loop. */
+  /**
+   * Returns a client that forwards each call to the one that `make` has made for the current member.
+   * @param overridesOf - replaces the methods that return further clients, or run a loop.
+   */
   follow<Client extends object>(
     make: (parts: Parts) => Client,
     overridesOf?: (current: () => Client) => Partial<Client>,

@@ -1,8 +1,12 @@
 /**
- * The table of parts: it creates the services of all products on one member, connects them, and closes them in order.
+ * Creates all services of one member (a process that has joined a system), connects them, and closes them in order. The
+ * public `System` object forwards its methods to them.
  *
- * The services are a third of a member's modules, so `System` is given this class instead of importing it. `join` loads it
- * while the engine starts, and a thread that only imports `step` never does.
+ * The services come in *parts*, one for each product: `work` (jobs and other durable runs), `coordination` (locks,
+ * topics and the like), `files` and `compute` (remote functions and programs). The base class has what they all need.
+ *
+ * The services are a third of the modules that a member loads, so `System` is given this class instead of importing it.
+ * `join` loads it while the database opens, and a thread that only imports `step` never does.
  */
 import { reportAs } from '../base/background-errors.ts'
 import { Lazy } from '../base/lazy.ts'
@@ -31,7 +35,7 @@ import { checkReleases, warnOfMismatches } from './other-releases.ts'
 import type { SystemEnvironment } from './system-environment.ts'
 import { WorkOff } from './work-off.ts'
 
-/** Sampling starts late, so that a short program never loads the sampler. */
+/** The periodic sampling of metrics starts this late, so that a short program never loads its code. */
 const samplingDelayMs = 3_000
 
 export class Parts extends CorePart {
@@ -78,7 +82,7 @@ export class Parts extends CorePart {
   async serveMember(onStop: (options: CloseOptions) => void): Promise<void> {
     if (this.#machine.joinsAnyRelease !== true) warnOfMismatches(this.member)
     if (this.#machine.takesWork === true) warnOfWorkPauses(this.member)
-    // The owner of a job's thread has reviewed the database.
+    // Skip the check of the database on a job's thread, since the process that owns the thread has already made it.
     if (this.member.engine.objectStore !== undefined && this.#machine.onImported === undefined)
       await this.reviewDatabase()
     this.startTidyingEngine()
@@ -130,8 +134,9 @@ export class Parts extends CorePart {
   }
 
   /**
-   * Every member applies staged writes, since the process that staged them may be gone. The watch ends when the engine
-   * closes.
+   * Watches for *staged writes*: starts and messages that a program has inserted within its own database transaction,
+   * and that take effect after its commit. Every member applies them, since the process that staged them may be gone.
+   * The watch ends when the engine closes.
    */
   async #followStaging(): Promise<void> {
     const { member } = this
@@ -185,7 +190,10 @@ export class Parts extends CorePart {
     if (errors.length > 0) throw errors[0]
   }
 
-  /** A service closes before those that it uses. Runs are handed back only after the threads that execute them have ended. */
+  /**
+   * A service closes before those that it uses. Unfinished runs are released to other workers only after the threads
+   * that execute them have ended.
+   */
   #closingOrder(): readonly Closable[] {
     const { coordination, work, files, compute } = this
     return [

@@ -1,9 +1,11 @@
 /**
- * Holds a program's calls back while its system joins again.
+ * Makes a program's calls, such as the start of a job, wait instead of fail while its process rejoins the system. A
+ * process has to rejoin when its *lease*, its proof of life in the database, has expired. It then continues as a new
+ * *member* (`memberships.ts`). The gate also repeats a call that failed for that reason, if its caller allows that.
  *
- * A process that was frozen gets its next request before it hears that its lease has ended. So after a pause, calls also
- * wait until the lease is renewed or lost. They do not if the lease is in doubt only because the engine is away, since
- * members can call each other without it.
+ * A process that was frozen, as on a serverless platform, gets its next request before it learns that its lease has
+ * expired. So after a pause, calls also wait until the lease is either renewed or known to be lost. They do not wait if
+ * the lease is uncertain only because the database is unreachable, since members can call each other without it.
  */
 import { CardumenError, type Executed, isCardumenError } from '../base/cardumen-error.ts'
 import { checkWait } from '../base/option-checks.ts'
@@ -30,7 +32,10 @@ export class RejoinGate implements MemberGate {
   /** Each function lets one waiting call go on. */
   readonly #waiting = new Set<() => void>()
   #isPolling = false
-  /** Wall time, because the monotonic clock stands still while a machine is suspended. */
+  /**
+   * When this process was last seen running. It is wall time, because the monotonic clock stands still while a machine
+   * is suspended.
+   */
   #ranAtMs: number
   #resumedAtMs = -Infinity
 
@@ -115,7 +120,7 @@ export class RejoinGate implements MemberGate {
     return this.#waiting.size === 0 && this.#isSettled()
   }
 
-  /** True if waiting would not get a call a better member than the current one. */
+  /** Whether calls may proceed: the current member is usable, or waiting would not bring a usable one. */
   #isSettled(): boolean {
     if (this.#last.aborted) return true
     const { endError, ownership, clock } = this.#member()

@@ -1,9 +1,14 @@
 /**
- * The object that a program gets when it joins a system.
+ * `System` is the object that `join` returns, and the main entry point of the public API. A program starts jobs through
+ * `open`, executes them with `serve`, and manages them through `runs` and `queue`.
  *
- * It documents the public methods, checks their options and forwards them to the kernel or to the services of
- * `parts.ts`. It reaches the outside only through the interfaces of `src/platform/`, so programs get the same object
- * on a host and in a simulation. `src/system/node/join.ts` creates it on a host.
+ * The class has little logic of its own. It documents the public methods, checks their options, and forwards them to
+ * the *member*, which is this process's identity in the system (`src/kernel/member.ts`), or to the services of
+ * `parts.ts`. If the process is taken for dead, it joins again as a new member (`memberships.ts`). So most calls pass a
+ * *gate*, at which they wait until that is done.
+ *
+ * It reaches the outside only through the interfaces of `src/platform/`, so programs get the same object on a host and
+ * in a simulation. `src/system/node/join.ts` creates it on a host.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { checkFlag, checkNumber, checkOptionalNumber, checkOptionNames } from '../base/option-checks.ts'
@@ -305,8 +310,8 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Executes runs of a work in this process, on this thread, whichever member has started them. In a list, each work has
-   * the options to itself, and the result stands for all.
+   * Makes this process a worker for a work: it executes the work's runs on this thread, whichever member has started
+   * them. With a list, the options apply to each work separately, and the result controls them all.
    * @throws CardumenError `closed`, `option-invalid`, and what the engine throws.
    */
   serve(work: Work | readonly Work[], options?: ServeWorkOptions): Promise<ServedWork>
@@ -411,7 +416,7 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Has the daemons keep a program running, and leads `path` to the first service that it serves. Resolves when the
+   * Has the daemons keep a program running, and binds `path` to the first service that it serves. Resolves when the
    * declaration and the module are stored. An earlier declaration is replaced, as in an upgrade if the program differs.
    * @throws CardumenError `option-invalid`, also for dependencies in a circle; `right-missing`, `module-failed`.
    */
@@ -812,7 +817,10 @@ export class System implements AsyncDisposable {
     )
   }
 
-  /** A semaphore that starts with no units signals: any member may release, and a member's death returns nothing. */
+  /**
+   * A semaphore that starts with no units is for signalling: any member may release a unit, and a member's death
+   * releases none.
+   */
   semaphore(target: string | Capability, units: 0): SignallingSemaphore
   /** A semaphore that signals, and starts with `units`. */
   semaphore(target: string | Capability, units: number, options: { readonly recover: false }): SignallingSemaphore

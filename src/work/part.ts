@@ -1,4 +1,12 @@
-/** Connects durable work to a member: runs, queues, schedules and durable objects. */
+/**
+ * Creates and connects the services for durable work in one member (a process that has joined a system). It is one of
+ * the *parts* that `src/system/parts.ts` assembles.
+ *
+ * A job passes through them in this order. `runs` stores it when a program starts it, and `queues` resolves the name of
+ * its queue. In a worker, `queueServer` claims the job from the database, and `durableServer` executes it and stores
+ * its outcome. The part also has the services for schedules and durable objects. A *work* is a named set of durable
+ * functions, which `open` lets a program start and `serve` makes this process execute.
+ */
 import { reportAs } from '../base/background-errors.ts'
 import type { Signal } from '../base/signal.ts'
 import { anyOutage } from '../base/temporary-errors.ts'
@@ -47,7 +55,7 @@ export interface WorkEnvironment extends Pick<CoreEnvironment, 'isSimulated' | '
   readonly runAsJob?: WorkParts['runAsJob']
   /** Set in a process that runs sent code with few rights. */
   readonly isConfined?: boolean
-  /** The member belongs to a thread that executes the bundle of a pinned run. */
+  /** Set on a thread that executes a stored copy of older code, for a run that is pinned to that version. */
   readonly isPinnedCode?: boolean
   /**
    * Set on a job's thread. The thread's owner executes the runs of the modules that the job imports; otherwise threads
@@ -78,13 +86,18 @@ interface Neighbours {
   onServing(this: void, closed: Signal): void
 }
 
-/** The wait of a close for the limits of queues that are still being stored. */
+/**
+ * A close first waits until the limits that `system.queue(…)` has declared are stored. This is the state of that wait.
+ */
 interface LastDeclarations {
   readonly time: ClosingTime
   readonly ended: Promise<void>
 }
 
-/** `serve` waits this long for staged writes. The rest of a large backlog is applied afterwards. */
+/**
+ * How long `serve` waits while *staged writes* are applied: starts and messages that programs have committed within
+ * their own database transactions. The rest of a large backlog is applied afterwards.
+ */
 const stagedAtServeMsMax = 2_000
 
 export class WorkPart implements Part {
@@ -93,7 +106,10 @@ export class WorkPart implements Part {
     queue: (id) => this.schedules.checkUnused(id).then(() => this.queues.remove(id)),
     schedule: (id) => this.schedules.onDestroyed(id),
   } satisfies Partial<Removers>
-  /** The steps of served works that go on after their abort. Those of modules end with their threads. */
+  /**
+   * Steps of served works that are still running although their signal has aborted. Steps of imported modules are not
+   * listed, since they end with their threads.
+   */
   readonly abortedSteps = new Set<AbortedStep>()
   readonly runs: DurableClient
   readonly durableServer: DurableServer
@@ -225,9 +241,10 @@ export class WorkPart implements Part {
       work,
       options,
     )
-    // Those who store large values may be thin clients, or live too briefly to collect any.
+    // Workers remove unused large values, because the processes that store them may be thin clients or too short-lived
+    // to do so.
     core.contents.startUpkeep()
-    // The engine first reports staged rows after seconds, which a worker may not live to see.
+    // The engine takes seconds to first report staged writes, and a short-lived worker may have exited by then.
     if (member.engine.staging !== undefined) {
       const applying = core
         .applyStagedRows(member.engine.staging)
@@ -241,7 +258,10 @@ export class WorkPart implements Part {
     this.#objects?.addWaits(to)
   }
 
-  /** Prepares for a close that must wait for something else, such as the requests of a server. */
+  /**
+   * Stops taking jobs, and releases the claimed ones once their running steps have finished, except for the runs that
+   * this process awaits. Call it when a close must first wait for something else, such as the requests of a server.
+   */
   pauseClaims(): void {
     this.durableServer.table.pauseClaims(this.runs.awaitedKeys)
   }

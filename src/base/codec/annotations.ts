@@ -1,10 +1,11 @@
 /**
- * Stores a note in front of an encoded value. This is a stored format.
+ * Attaches a *note*, a few bytes of metadata, to a value that `codec.ts` has encoded. `../accepted-values.ts` uses it
+ * to record what a schema made of the value. The layout is a stored format, and must not change:
  *
  *     0xc1 0xc1   the size of the note, in 32 bits, big-endian   the note   the value
  *
- * `decode` and `unmarked` skip the note. So whatever shows, searches or compares a value need not know of it, and whatever
- * copies the bytes keeps it. No value begins with these two bytes.
+ * `decode` and `unmarked` skip the note. So code that shows, searches or compares a value need not know about notes,
+ * and code that copies the bytes keeps the note. No value without a note begins with these two bytes.
  */
 const mark = 0xc1
 const headBytes = 6

@@ -1,14 +1,22 @@
 /**
- * The codec for arguments and results: converts values to bytes and back.
+ * Serialises values to bytes and back. A job's arguments, the results of its steps and its own result all pass through
+ * here before they are stored or sent to another process.
  *
- * JSON values, undefined, Date, bytes and 64-bit bigints are encoded as plain MessagePack. Any other value uses a second
- * form, `tagged.ts`: one that contains a Map, Set, Error, URL, RegExp, a value of Temporal, an array with fields, another typed array, a large bigint or an
- * instance of a registered class, or something that msgpackr writes wrongly (an object with over 65,535 fields, long text that was cut
- * inside an emoji). That form begins with 0xc1, a byte that MessagePack never uses. msgpackr's own extensions are not
- * used: their registry is global, so ours would change how a user's program reads its own data.
- * Encoding refuses values that cannot be sent and names their path. Decoding is strict and uses our own reader
- * (`msgpack-reader.ts`), so a peer cannot produce any type that is not listed here. `-0` arrives as 0.
- * Both forms tell a Buffer from other bytes: see `buffer-marks.ts`. Either may follow a note: see `annotations.ts`.
+ * There are two encodings, called *forms*:
+ * - The *plain* form is ordinary MessagePack, written by the library msgpackr. It covers JSON values, undefined, Date,
+ *   bytes and 64-bit bigints.
+ * - The *tagged* form (`tagged.ts`) begins with 0xc1, a byte that MessagePack never uses. It is for a value that
+ *   contains a Map, Set, Error, URL, RegExp, a value of Temporal, an array with fields, another typed array, a large
+ *   bigint or an instance of a registered class. It also covers what msgpackr writes wrongly: an object with over
+ *   65,535 fields, and long text with a lone surrogate.
+ *
+ * We do not use msgpackr's own extensions. Their registry is global, so ours would change how a user's program reads
+ * its own data.
+ *
+ * Encoding refuses a value that cannot be sent, and names the path of the offending part. Decoding is strict and uses
+ * our own reader (`msgpack-reader.ts`), so a peer cannot produce any type that is not listed here. `-0` arrives as 0.
+ * Both forms distinguish a Buffer from other bytes (`buffer-marks.ts`), and either may have metadata in front of it
+ * (`annotations.ts`).
  */
 import { Packr } from '#msgpackr'
 import { withoutAnnotation } from './annotations.ts'
@@ -26,7 +34,10 @@ export { registerClass, type RegisteredClass } from './registered-classes.ts'
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, useToJSON: false, moreTypes: false })
 const reuseBuffer = 512
-/** What msgpackr can write. A journal that goes to a thread may be larger than any message between members. */
+/**
+ * The most that msgpackr can write. Cardumen's own data needs this higher limit, because the log of a run's steps that
+ * is passed to a thread may be larger than any message between processes.
+ */
 const ownBytesMax = 2 ** 31
 /** The Buffer that msgpackr wrote to last. Asking a Buffer for its memory takes as long as packing a small value. */
 let target: { readonly buffer: Uint8Array; readonly memory: ArrayBufferLike; readonly offset: number } | undefined
@@ -39,7 +50,7 @@ export function encode(value: unknown): Uint8Array {
   return encodeWithin(value, messageBytesMax) ?? refuseSize(messageBytesMax)
 }
 
-/** A faster `encode` for frequent rows and messages, in which a program's values are bytes already. */
+/** A faster `encode` for Cardumen's own rows and messages, in which the user's values are already encoded as bytes. */
 export function encodeOwn(value: unknown, bytesMax: number = ownBytesMax): Uint8Array {
   return encodeValue(value, true, bytesMax) ?? refuseSize(bytesMax)
 }
@@ -53,7 +64,10 @@ export function encodeWithin(value: unknown, bytesMax: number): Uint8Array | und
   return bytes !== undefined && bytes.length <= bytesMax ? bytes : undefined
 }
 
-/** Whether a value is sure to exceed the limit. Ask this before something without a bound walks it, such as a schema. */
+/**
+ * Whether a value is certain to exceed the limit. Ask this before passing the value to code that would traverse it
+ * without any limit, such as a schema's validator.
+ */
 export function isTooLarge(value: unknown, bytesMax: number): boolean {
   return attempt(() => kindOf(value, bytesMax, packError)) === 'too-large'
 }
@@ -119,7 +133,10 @@ function packed(value: unknown): Uint8Array {
   return new Uint8Array(target.memory, target.offset + buffer.start, buffer.end - buffer.start)
 }
 
-/** Packs the value behind a filler, into which it grows by its marks. That saves a copy of large bytes. */
+/**
+ * Encodes a value that contains Buffers. Marking each Buffer makes the encoding a few bytes longer. So the value is
+ * packed after some padding and grows into that, which saves a copy of large byte arrays.
+ */
 function packedWithBuffers(form: unknown, isTagged: boolean): Uint8Array {
   const areBuffers = buffersIn(form)
   const filler = ' '.repeat(areBuffers.length * markBytesMax)

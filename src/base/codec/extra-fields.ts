@@ -1,6 +1,7 @@
 /**
- * Finds the fields that a plain copy of a value would drop: those under a symbol, and those that a program has put on an
- * array or another built-in container. As for a spread, only enumerable fields count.
+ * Finds the properties that serialising a value would silently lose, so that the codec (`codec.ts`) can keep them or
+ * refuse the value. These *extra fields* are properties with a symbol as their key, and properties that a program has
+ * put on an array or another built-in container. Only enumerable properties count, as in a spread.
  */
 
 /** Absent in a browser. */
@@ -17,7 +18,7 @@ export function symbolKeyOf(value: object): symbol | undefined {
   return undefined
 }
 
-/** The fields beside its items, such as the `index` and the `groups` of a match. */
+/** The names of an array's properties other than its items, such as the `index` and `groups` of a RegExp match. */
 export function fieldNamesOfArray(array: readonly unknown[]): readonly string[] {
   // Listing the keys of a long array would make a string of each index.
   const count = Object.values(array).length
@@ -26,11 +27,15 @@ export function fieldNamesOfArray(array: readonly unknown[]): readonly string[] 
   return count === itemCount ? noNames : Object.keys(array).slice(itemCount)
 }
 
-/** The first field of a built-in object that has none of its own by nature, such as a Map, a Date or a typed array. */
+/**
+ * The key of the first property that was added to a built-in object which normally has none, such as a Map, a Date or a
+ * typed array.
+ */
 export function extraKeyOf(value: object): string | symbol | undefined {
   if (!ArrayBuffer.isView(value) || value instanceof DataView) return Object.keys(value)[0] ?? symbolKeyOf(value)
   const view = value as Uint8Array
-  // The language can list the keys of a typed array only with all its indices. Node compares the others without them.
+  // `Object.keys` of a typed array lists every index, which is slow. Node's deep comparison with a fresh view of the
+  // same memory tells more cheaply whether there is any other key.
   if (typeof process !== 'undefined') isDeepStrictEqual ??= process.getBuiltinModule?.('util').isDeepStrictEqual
   if (isDeepStrictEqual === undefined || isDeepStrictEqual(view, view.subarray())) return undefined
   return Object.keys(view)[view.length] ?? symbolKeyOf(view)

@@ -1,7 +1,8 @@
 /**
- * Reads one MessagePack value, strictly.
+ * Decodes one MessagePack value, and rejects malformed input. `codec.ts` reads every stored or received value with it,
+ * such as a job's arguments, and those bytes cannot be trusted.
  *
- * msgpackr writes encoded values, but does not read them: its reader accepts extensions for regular expressions, cyclic
+ * We use the library msgpackr only for writing. Its reader accepts extensions for regular expressions, cyclic
  * references and compiled record readers, and trusts the sizes in the data, so every byte would have to be checked
  * before it is called. This reader accepts only the types that `codec.ts` names, requires string keys, and checks each
  * size against the remaining bytes. For speed, short texts are built without the decoder, and keys are cached.
@@ -259,7 +260,10 @@ function codeAt(lead: number, at: number, size: number): number {
   return fourth > 0x3f || lead > 0xf4 || code < 0x400 || code > 0x43ff ? -1 : (code << 6) | fourth
 }
 
-/** A size that did not need its 32 bits is a mark: see `buffer-marks.ts`. */
+/**
+ * Reads the 32-bit size of a string or an array. If the size would have fitted in fewer bits, the encoder has used the
+ * long form as a flag: it toggles whether the large byte arrays that follow are Buffers (`buffer-marks.ts`).
+ */
 function readWideSize(): number {
   const size = readU32()
   if (size < largeSizeMin) areLargeBytesBuffers = !areLargeBytesBuffers

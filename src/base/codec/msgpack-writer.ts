@@ -1,9 +1,13 @@
 /**
- * Writes small, plain values in one pass, with exactly the bytes that msgpackr would write, and the marks of Buffers.
+ * The fast path of `encode` (`codec.ts`): writes a small value of plain types as MessagePack in a single pass.
  *
- * Most messages and rows are a few short texts and numbers. For these, checking the value and then packing it takes
- * several times as long: msgpackr looks up `charCodeAt` for each character, and tries its extensions for each byte array.
- * This writer gives up at anything else, such as a long array or a Date, and leaves all refusals to `codec.ts`.
+ * Most messages and database rows are a few short strings and numbers. The general path first checks a value and then
+ * has the library msgpackr pack it, which takes several times as long for these: msgpackr looks up `charCodeAt` for
+ * each character, and tries its extensions for each byte array.
+ *
+ * The output is exactly what msgpackr would write, except that Buffers are marked as `buffer-marks.ts` describes. The
+ * writer gives up on anything else, such as a long array or a Date. `codec.ts` then takes the general path, which also
+ * reports invalid values. Results are consecutive slices of one shared block of memory, the *slab*.
  */
 import { bufferPrototype } from './buffer-marks.ts'
 import { extraKeyOf, fieldNamesOfArray, symbolKeyOf } from './extra-fields.ts'
@@ -19,7 +23,7 @@ const slabBytes = 16_384
 const encodedCharactersMin = 32
 const shortArrayItemsMax = 15
 const nestingMax = 8
-/** No token with its number or size is longer. */
+/** The longest header of a MessagePack item: its type byte, followed by a number or a size. */
 const headBytesMax = 9
 const givenUp = -1
 
@@ -28,7 +32,7 @@ let memory = new ArrayBuffer(slabBytes)
 let slab = new Uint8Array(memory)
 let view = new DataView(memory)
 let used = 0
-/** A getter of the value may encode another. */
+/** Guards against re-entry, since a getter of the value may itself call `encode`. */
 let isWriting = false
 let mayHaveExtraFields = true
 
@@ -75,7 +79,10 @@ function writeValue(value: unknown, at: number, depth: number): number {
   return prototype === Uint8Array.prototype ? writeBytes(value as Uint8Array, at) : givenUp
 }
 
-/** Whether it has fields that this writer would drop. What is too long is not searched. */
+/**
+ * Whether the object must take the general path, because it has properties that this writer would drop or is too long
+ * to search for them.
+ */
 function isUnfit(value: object, prototype: unknown): boolean {
   if (prototype === Object.prototype) return symbolKeyOf(value) !== undefined
   if (prototype === Array.prototype) {

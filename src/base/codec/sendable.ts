@@ -1,12 +1,14 @@
 /**
- * Decides which values can be sent, and in which of the codec's two forms.
+ * Checks a value before `codec.ts` serialises it, as when a job is started with arguments or a step returns a result.
+ * The answer is a `Kind`: the value fits ordinary MessagePack (`plain`), needs the extended encoding for types such as
+ * Map and Error (`tagged`), contains something that cannot be serialised (`refused`), or is `too-large`.
  *
  * `kindOf` walks a value once without recording a path, since nearly every value is fine. Only after a refusal does
- * `findCulprit` walk it again to find its path.
+ * `findCulprit` walk it again, to find the path of the offending part for the error message.
  *
- * The walk also counts the bytes that the value needs at least, and ends at the caller's limit. A value can be tiny in
- * memory and huge when it is encoded: an array may have holes, and a part may occur many times. So a length is counted
- * before its items are read, and a large part is walked only once.
+ * The walk also adds up a lower bound of the encoded size, and stops at the caller's limit. A value can be tiny in
+ * memory and huge when it is encoded: an array may have holes, and one object may be referenced many times. So an
+ * array's length is counted before its items are read, and a large object is walked only once.
  */
 import { isBareInstance } from './bare-instances.ts'
 import { bufferPrototype } from './buffer-marks.ts'
@@ -41,7 +43,11 @@ export function isCutText(text: string): boolean {
   return text.length > keptCharactersMax && !text.isWellFormed()
 }
 
-/** Counts the Buffers, bare instances and arrays with fields that checks and conversions have passed, so that `encode` need not search values that have none. */
+/**
+ * Running totals of three rare things that checks and conversions have met. `encode` compares them before and after a
+ * walk, and skips the special handling if a total has not changed. A *bare instance* is an instance of a class without
+ * methods, which is sent as plain data.
+ */
 export const met = { buffers: 0, bareInstances: 0, arraysWithFields: 0 }
 
 declare const URL: { readonly prototype: object; new (href: string): object }
@@ -62,10 +68,13 @@ export type Kind = 'plain' | 'tagged' | 'refused' | 'too-large'
 
 /** The size of `undefined`, which also stands for a hole in an array. */
 export const holeBytes = 3
-/** A part is remembered if its walk has read this many values. Smaller values are walked without that memory. */
+/**
+ * The result for a nested object is cached if its walk has read this many values, and the whole value is already larger
+ * than `forgottenBytesMax`. Small values thus need no cache.
+ */
 const rememberedStepsMin = 32
 const forgottenBytesMax = 65_536
-/** To measure an error, it must be packed. It has about a megabyte at most, so the first few need not be. */
+/** Measuring an Error means serialising it. One takes about a megabyte at most, so the first few are not measured. */
 const unmeasuredErrorsMax = 4
 
 export const typedArrayClasses = [
@@ -98,11 +107,13 @@ export function holesIn(array: readonly unknown[]): number {
 interface WalkedPart {
   readonly kind: Kind
   readonly sizeBytes: number
-  /** In a deeper place, the part may exceed the limit of nesting. */
+  /**
+   * The depth at which it was walked. If it occurs deeper, it is walked again, since it may exceed `depthMax` there.
+   */
   readonly depth: number
 }
 
-/** The first byte of each value is counted by its container. */
+/** One traversal of a value. In the size, the first byte of each nested value is counted by its container. */
 class Walk {
   readonly #bytesMax: number
   readonly #packError: ((error: Error) => unknown) | undefined

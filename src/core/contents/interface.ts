@@ -1,10 +1,15 @@
 /**
- * The bytes of files, and values that are too large for the engine: how rows refer to them, and what members ask each
- * other.
+ * The types and row formats for storing large data outside the rows of the engine (the system's database). A job meets
+ * them when an argument or a result is larger than `inlineBytesMax`. The bytes of files are stored in the same way.
  *
- * A *content* is bytes that are named by their SHA-256, on the hosts' disks or in a shared store. It is stored for a *holder*,
- * which is the key of any row in the engine, and is kept while that row exists.
- * The row `content/<digest>/<holder>`, a *reference*, records this. `retained-references.ts` says what may keep it afterwards.
+ * - A *content* is a blob that is named by its SHA-256, the *digest*. It lies on the hosts' disks, or in a *shared
+ *   store*: a bucket or a database that all hosts reach.
+ * - A *holder* is the key of the row that needs the content, such as a run's row. The content is kept while it exists.
+ * - A *reference* is the row `content/<digest>/<holder>`, which records that need.
+ * - A *sweep* is the garbage collection. It removes references whose holder is gone, and contents without a reference.
+ * - The *grace* is a retention period, during which a value that is no longer needed is still kept, because a database
+ *   restored from a backup may refer to it. A *retained* reference keeps it for that long (`retained-references.ts`).
+ * - An *erasure* is a row which says that the values of some deleted runs or objects must go without that delay.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { equalBytes } from '../../base/bytes.ts'
@@ -21,7 +26,7 @@ import { blockBytes } from '../members/content-operations.ts'
 /** A value of up to this size stays in its row. */
 export const inlineBytesMax = 65_536
 export const contentBytesMax = 64 * 1_048_576
-/** A draft that is not written to for this long is removed. */
+/** A draft (a content that is still being written) is removed if nothing is written to it for this long. */
 export const draftLifeMs = 86_400_000
 export const referencePrefix = 'content/'
 /**
@@ -36,10 +41,12 @@ export const enrolledHostPrefix = 'host/'
 export const sharedStoreFeature = 'shared-store'
 export const choiceKey = 'content-store/choice'
 export const erasurePrefix = 'content-store/erased/'
-/** The file service writes this row. Large values share its grace. */
+/** The row with the length of the retention period. The file service writes it, and it applies to large values too. */
 const graceKey = 'file-upkeep/grace'
 export const graceMsDefault = 7 * 86_400_000
-/** The holder of a retained reference is this and an owner. No such row exists. */
+/**
+ * A retained reference has no real holder. In its place it has this prefix, followed by `ownerOf` the former holder.
+ */
 const retainedPrefix = 'released/'
 const ownerBytes = 12
 
@@ -64,7 +71,10 @@ export interface Span {
   readonly end: number
 }
 
-/** A content with ranges of a file (`layers.ts`). A truncation lowers `end`, and so hides the bytes after it. */
+/**
+ * A content that holds changed ranges of a file, and overlays the older layers (`layers.ts`). Truncating the file
+ * lowers `end`, which hides the bytes after it.
+ */
 export interface Layer extends ContentReference, Span {
   /** 0 if the content is one range. */
   readonly indexEntries: number
@@ -87,9 +97,12 @@ export interface ReferenceRow extends ContentReference {
   readonly isStored: boolean
   /** True for the reference of a file. The file service then decides how many copies there are, and hosts add none. */
   readonly isFile?: boolean
-  /** Of a retained reference that a sweep has written: the revision of the reference that it has replaced. */
+  /** Set if a sweep has written this as a retained reference: the revision of the reference that it replaces. */
   readonly replacedRevision?: number
-  /** The `labelOf` each tag of the holder's run, by which an erasure finds the value after the run has gone. */
+  /**
+   * Hashes of the tags of the holder's run (`labelOf`). An erasure by tag finds the value by them after the run has
+   * gone.
+   */
   readonly labels?: readonly string[] | undefined
 }
 
@@ -108,7 +121,10 @@ export const durabilities = ['synced', 'local', 'written'] as const
 /** How far the bytes of a file must be stored before its put resolves. */
 export type Durability = (typeof durabilities)[number]
 
-/** The last transaction of a commit, for the caller to make. If it never does, a sweep removes the bytes. */
+/**
+ * The transaction that completes the storing of a content. The caller commits it; if it never does, a sweep removes the
+ * bytes.
+ */
 export interface Prepared {
   readonly conditions: readonly Condition[]
   readonly then: readonly Operation[]
@@ -208,7 +224,9 @@ export function referenceKey(digest: string, holder: string): string {
   return `${referencePrefix}${digest}/${holder}`
 }
 
-/** Releases without files ignore the fifth item, `isFile`, and so keep the bytes of files too. */
+/**
+ * Encodes the value of a reference's row. Older releases ignore the field `isFile`, and so keep the bytes of files too.
+ */
 export function encodeReference({
   sizeBytes,
   atMs,
@@ -277,7 +295,7 @@ export function ownerOf(holder: string): string {
   return hashOf(/^(?:object\/data|memory-block)\/[^/]+\//.exec(holder)?.[0] ?? holder)
 }
 
-/** Stands for a tag in the rows that may outlive its runs. */
+/** A hash of a run's tag. Rows that may outlive the run store this instead of the tag itself. */
 export function labelOf(tag: string): string {
   return hashOf(`tag ${tag}`)
 }
@@ -289,8 +307,9 @@ export async function isAnyOnDisks(engine: Engine, digests: readonly string[]): 
 }
 
 /**
- * Runs a deletion, and denies the grace to the values that the owners of these holders have stored so far. The erasure is
- * written first, so that no crash loses it. It does not affect a reference while its holder exists.
+ * Calls `deleteRows`, and records an erasure, so that the large values of the deleted runs or objects are not kept for
+ * the retention period. The erasure is written first, so that a crash cannot lose it. That is safe, because it does not
+ * affect a reference while its holder exists.
  */
 export async function eraseValues<Result>(
   engine: Engine,

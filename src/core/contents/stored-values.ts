@@ -1,6 +1,10 @@
 /**
- * Turns the values of rows into what the rows contain, and back. A small value stays in its row. A large one becomes a content,
- * which is encrypted if its row is. Members and thin clients differ only in how they reach contents.
+ * Stores and loads a value of any size, such as a job's arguments or result, on behalf of a database row.
+ *
+ * A small value stays in the row. A large one is written outside it as a *content*, a blob that is named by its
+ * SHA-256, and the row gets a reference to it (`interface.ts`). The content is encrypted if the row is. Members of the
+ * system and thin clients (processes that only connect to the database) share this code, and supply different
+ * `ContentAccess`.
  */
 import { recoverWith } from '../../base/cardumen-error.ts'
 import { unmarked } from '../../base/codec/buffer-marks.ts'
@@ -24,7 +28,10 @@ export interface Values {
    * @throws CardumenError `content-missing`, `disk-failed`, `store-failed`, `cancelled`, `state-damaged`.
    */
   load(this: void, value: StoredValue, signal?: Signal): Promise<Uint8Array>
-  /** Keeps a content for a further holder, unless it is lost. Storing its value again could give another reference. */
+  /**
+   * Keeps an existing content alive for one more row, `holder`. It does nothing if the content is lost. Loading and
+   * storing the value again would not do, since that could give a different reference.
+   */
   hold(this: void, reference: ContentReference, holder: string, tags?: readonly string[]): Promise<void>
 }
 

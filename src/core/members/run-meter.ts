@@ -1,4 +1,10 @@
-/** Counts the durable runs that have ended on a member, times them and their steps, and sums up the work for each queue. */
+/**
+ * Collects the metrics of the durable runs that one process executes, for its status report and for monitoring systems.
+ *
+ * The worker calls it when a step or a run ends. For each function, it counts the runs by their outcome and keeps
+ * histograms of the durations of runs and steps. For each queue, it adds up the finished jobs and their running time.
+ * It can also list the steps that are running now, beside their usual duration. All of this is in memory only.
+ */
 import { BoundedMap, evictOldest } from '../../base/bounded-map.ts'
 import { GarbageFreeSet } from '../../base/garbage-free-set.ts'
 import { settlesWithin } from '../../kernel/sleep.ts'
@@ -23,7 +29,7 @@ const executionsAskedMax = 256
 const failingRunsMax = 64
 /** A run counts as failing after this many failures in a row. Fewer are normal for a run with attempts. */
 export const failuresMin = 3
-/** Younger executions are not asked for their steps. */
+/** `runningSteps` leaves out the executions that began less than this long ago. */
 const askedAfterMs = 1_000
 const answerMsMax = 250
 
@@ -92,7 +98,10 @@ export class RunMeter {
   onDuration: ((of: 'runs' | 'steps', functionName: string, tookMs: number) => void) | undefined
   /** The executions in progress, oldest first. */
   readonly executions = new GarbageFreeSet<Executed>()
-  /** The latest runs that have failed here repeatedly. No index tells their backoffs from the sleeps of other runs. */
+  /**
+   * The keys of the latest runs that have failed here repeatedly. They are noted here because no index of the database
+   * can tell a run that waits for a retry from one that merely sleeps.
+   */
   readonly failingKeys = new Set<string>()
   readonly #stepKinds = new BoundedMap<string, { count: number; sumMs: number }>(stepKindsMax)
   readonly #functions = new Map<string, Counters>()
@@ -124,12 +133,15 @@ export class RunMeter {
     times.sumMs += tookMs
   }
 
-  /** Nothing is written or sent when a step begins, so this asks the threads. Undefined if there is none to ask. */
+  /**
+   * Lists the steps that are running now. Nothing is written or sent when a step begins, so this asks each execution,
+   * which may be on another thread. Returns undefined if there is none to ask.
+   */
   runningSteps(clock: Clock): Promise<RunningStep[]> | undefined {
     const steps: RunningStep[] = []
     const answers = [...this.executions]
       .filter(({ beganMs }) => clock.now() - beganMs >= askedAfterMs)
-      // These steps last as long as their programs, so their times say nothing.
+      // These steps wait for an external program to exit, so a long duration is no sign of trouble.
       .filter(({ run }) => run.row.module !== workModuleOf(detachedWork))
       .slice(0, executionsAskedMax)
       .map(async ({ execution, run, beganMs }) => {
@@ -198,7 +210,9 @@ export class RunMeter {
   }
 }
 
-/** Names that differ only in numbers, such as those of a `step.map`, are of one kind. */
+/**
+ * The key under which a step's mean duration is kept. Names that differ only in numbers, as in a `step.map`, share one.
+ */
 function stepKindOf(functionName: string, name: string): string {
   return name === '' ? functionName : `${functionName} ${name.replace(numbers, '')}`
 }

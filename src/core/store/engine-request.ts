@@ -1,4 +1,10 @@
-/** What all requests to the engine on behalf of a caller share: the check of names, the caller's time limit, and waiting for an absent engine. */
+/**
+ * Wraps a user's request to the engine (the system's database), such as starting a job or cancelling a run.
+ *
+ * `request` retries while the engine is unavailable, and stops at the caller's timeout or signal. If it fails, the
+ * error's field `executed` tells the caller whether the request certainly had no effect (`no`) or may have had one
+ * (`unknown`). The file also has the checks of keys and values that such requests share.
+ */
 import { CardumenError, type Executed, isCardumenError, restated, withLastError } from '../../base/cardumen-error.ts'
 import { checkWait, checkOptionNames } from '../../base/option-checks.ts'
 import { encodeWithin, refuseSize } from '../../base/codec/codec.ts'
@@ -37,18 +43,25 @@ export function checkRequestOptions(subject: string, options: RequestOptions | u
 export interface Request extends RequestOptions {
   /** Begins the message of every error. */
   readonly subject: string
+  /** What a failure reports as `executed` if this request has written nothing. Default `no`. */
   readonly executedIfGivenUp?: Executed
-  /** For a request of many pieces: its time begins again if this count has grown when the time is up. */
+  /**
+   * For a request that works in batches: returns how many are done. If that has grown when the timeout expires, the
+   * timeout starts again.
+   */
   readonly piecesDone?: (() => number) | undefined
 }
 
-/** Keeps a request from writing after its caller has given up, and knows whether it may have written before. */
+/**
+ * A request sends its writes through this guard. It blocks them once the caller has given up, and knows whether an
+ * earlier one may have been committed.
+ */
 export class WriteGuard {
-  /** What the request is waiting for; the hint of its error if the time is up. */
+  /** The request may note here what it is waiting for. A timeout error shows that as its hint. */
   obstacle: string | undefined
-  /** The time for a part of the request that must not make it fail. */
+  /** How long the request may spend on optional work without risking its timeout. */
   readonly spareMs: number
-  /** Gets the transactions. */
+  /** Where `transact` sends transactions. It is the engine, unless the request replaces it. */
   writer: Pick<Engine, 'transact'>
   /** The number of writes sent, except those that failed without effect. */
   #writes = 0
@@ -92,8 +105,8 @@ export class WriteGuard {
   }
 
   /**
-   * For a part that the answer does not depend on. If the caller gives up, the signal aborts, and the request still
-   * succeeds if it then ends at once.
+   * The signal for optional work, which the answer does not depend on. It aborts when the caller's time is up or the
+   * caller cancels. The request still succeeds if it then finishes at once.
    */
   get optionalSignal(): Signal {
     return (this.#optional ??= signalSource()).signal
@@ -113,8 +126,9 @@ export class WriteGuard {
 }
 
 /**
- * Repeats `attempt` while the engine is away, so it must recognise its own earlier writes. A full disk is reported at
- * once, since it rarely passes by itself.
+ * Calls `attempt`, and repeats it while the engine is unavailable. A write may have been committed although its answer
+ * was lost, so `attempt` must recognise its own earlier writes. A full disk is reported at once, since it rarely clears
+ * by itself.
  */
 export async function request<Answer>(
   member: Pick<Participant, 'engine' | 'clock' | 'endError'>,
@@ -154,8 +168,8 @@ export async function request<Answer>(
 }
 
 /**
- * Measures the system's time first. The machine may have been suspended, or a thin client may have missed a step of
- * the engine's clock.
+ * Measures the engine's clock again before the attempt, because the last measurement is stale. The machine may have
+ * been suspended, or a client may have missed a jump of that clock.
  */
 async function afterMeasuring<Answer>(engine: Engine, attempt: () => Promise<Answer>): Promise<Answer> {
   await engine.measureTime?.()

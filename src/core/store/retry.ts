@@ -1,9 +1,11 @@
 /**
- * The retry loops: `retryCall` for a caller with a deadline, the others for work that no caller waits for.
+ * The loops that retry an operation after a temporary failure of the infrastructure, such as an outage of the database.
+ * They have nothing to do with the retries of a failed job. `retryCall` is for a caller that waits with a deadline, and
+ * the others are for background work.
  *
- * A call by capability can fail although its server is alive, because the engine, which knows the server's address, was
- * unavailable for a moment, or because no link could be made. Such an error says nothing about the object, so the call
- * is repeated. Work that can go to any member is retried by `compute/jobs/remote-call.ts`.
+ * A call to one particular server can fail although that server is alive: the database that knows its address may be
+ * unavailable for a moment, or no connection could be made. Such an error says nothing about the request, so the call
+ * is repeated. Work that can go to any member is retried by `compute/jobs/remote-call.ts` instead.
  */
 import type { BackgroundOwner } from '../../base/background-errors.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -20,12 +22,14 @@ const retryDelayMsMax = 1_000
 const pauseMsMin = 10
 const pauseMsMax = 500
 
+/** The process that makes the call. */
 export interface Asker {
   readonly clock: Clock
   /** Whether this member has left the system, so that its calls can no longer be answered. */
   hasLeft(): boolean
 }
 
+/** The retry policy of one call. */
 export interface Asking {
   /** If false, the call is repeated only if it surely did not run. */
   readonly mayRunTwice: boolean

@@ -1,6 +1,9 @@
 /**
- * The layouts of a service's row, in MessagePack: `[format, object]` and `[format, ...fields]`. Within a format, fields
- * may be added but never renamed or moved.
+ * Encodes and decodes the values that Cardumen's services store in the engine, the system's key-value database.
+ *
+ * A value is a MessagePack array that begins with a format number, by which a process recognises data from a newer
+ * release. It is either `[format, object]` or the more compact `[format, ...fields]`. Within one format, fields may be
+ * added but never renamed or moved, because processes of different releases read the same rows.
  */
 import { decode, encodeOwn } from '../../base/codec/codec.ts'
 import { attempt } from '../../base/thrown.ts'
@@ -38,12 +41,18 @@ export interface RowTable<Row> {
   read(entry: Entry): Row
 }
 
-/** The path in the row of a resource. For a listing, a row that cannot be read is named by its key. */
+/**
+ * The path that is stored in the row of a queue, lock or other resource. An unreadable row gets a placeholder with its
+ * key, so that a listing can still show it.
+ */
 export function pathOf(row: Row): string {
   return attempt(() => (decodeRow(row) as { readonly path?: string }).path) ?? `(unreadable row ${row.key})`
 }
 
-/** For rows whose key continues with the id of a resource, and whose content has its path. One that cannot be read has no other fields. */
+/**
+ * A table whose keys are `prefix` and the id of a resource, and whose values contain its path. An unreadable row yields
+ * only `id` and a placeholder for `path`.
+ */
 export function tableById<Row extends { readonly path: string }>(
   prefix: string,
 ): RowTable<Row & { readonly id: string }> {

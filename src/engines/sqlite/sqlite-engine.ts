@@ -1,5 +1,6 @@
 /**
- * The embedded engine: one SQLite file that every process of the machine opens. It needs no server and no election.
+ * The embedded *engine*, which is the database that holds a system's jobs and all its other shared state. It is one
+ * SQLite file that every process of the machine opens, so it needs no server and no election.
  *
  * This class is its interface on the main thread. Reads go directly to the file (`sqlite-reader.ts`). Writes go to a thread
  * (`../engine-thread.ts`, `writer-thread.ts`) that commits them in groups, renews leases, and notices when other processes die.
@@ -66,7 +67,9 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
   readonly #reader: Reader
   readonly #runWaits: RunWaits
   readonly #watches: Watches
-  /** One of the transactions that are being answered has operations on keys. */
+  /**
+   * Whether a transaction that was just answered touched keys, and not only runs. If none did, watches need no check.
+   */
   #mayHaveChangedKeys = false
 
   /** Use `openSqliteEngine`. */
@@ -142,7 +145,11 @@ export class SqliteEngine extends ThreadedEngine implements Engine {
     this.#reader.close()
   }
 
-  /** @param news - set at a tick of the thread, which makes up for lost rings. */
+  /**
+   * Wakes the watches and waits that a commit may concern.
+   * @param news - unset when the thread has answered a request. It is set when the thread reports commits by itself, as
+   * after its periodic check, which makes up for lost notifications from other processes.
+   */
   protected override onCommitted(news?: News): void {
     if (news !== undefined || this.#mayHaveChangedKeys) this.#watches.onRing()
     this.#mayHaveChangedKeys = false

@@ -1,8 +1,14 @@
 /**
- * Reads on the main thread, with its own connection: SQLite's log file lets readers and a writer work at the same time.
+ * Executes the reads of the SQLite engine: of keys, of runs such as jobs, and of the log of changes. It works on the
+ * main thread with its own connection, since SQLite's write-ahead log lets readers and a writer work at the same time.
  *
  * A read takes a few microseconds, less than a message to another thread. It sees everything that any process committed
  * before it began. Since writes are acknowledged after their commit, a process always reads its own writes.
+ *
+ * The table `changes` logs each put and delete of a key, and a *watch* follows a range of keys by reading it. Each
+ * change has its own *sequence* number, and the *revision* of its transaction. Old changes are removed (*compacted*).
+ * To skip most of the log, a watch consults `topic-table.ts`, which knows where each *topic* (a key prefix) last
+ * changed.
  */
 import type { Change, Entry, LeaseId, Listing, ListOptions, WatchBatch } from '../../platform/engine.ts'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -20,6 +26,7 @@ import { TopicTable } from './topic-table.ts'
 const attemptsMax = 50
 const attemptDelayMs = 1
 
+/** One page of changes for a watch. */
 export interface Pull {
   readonly batches: readonly WatchBatch[]
   /** The sequence number to continue from. */
@@ -39,7 +46,10 @@ export interface LoggedChange {
   readonly change: Change
 }
 
-/** A buffer costs more than the rest of its row, and the values of indexes are empty. So these are read as 0. */
+/**
+ * Empty values, which all index rows have, are read as the number 0. Allocating a buffer would cost more than the rest
+ * of the row.
+ */
 const valueColumn = 'iif(length(kv.value) = 0, 0, kv.value)'
 const entryColumns = `kv.key, ${valueColumn}, revision, created_revision, lease`
 const changeColumns = `sequence, revision, size, kv.key, lease, ${valueColumn}`
@@ -135,7 +145,7 @@ export class Reader {
 
   /**
    * Returns the next changes of keys in `range`; transactions are never split.
-   * @param slot - of a topic that covers the range.
+   * @param slot - the position in the `TopicTable` of a topic that covers the range.
    * @throws CardumenError `compacted`.
    */
   pull(from: number, range: KeyRange, slot: number): Pull {

@@ -1,7 +1,13 @@
 /**
- * A connection to the state file that follows it from generation to generation (`generations.ts`).
+ * A connection to the *state file*, the SQLite database with a system's jobs and other state. Unlike a plain
+ * connection, it copes with that file being replaced while it is open.
  *
- * The result of a read or a commit counts only if `isCurrent` is true afterwards. Otherwise, `follow` and repeat it.
+ * A process that is stopped, for example in a debugger, keeps its locks on the file and would block all the others.
+ * They then copy the file and continue in the copy, which is the next *generation* (`generations.ts`). The process that
+ * makes the switch announces it by appending a byte to the *alarm* file.
+ *
+ * So the result of a read or a commit counts only if `isCurrent` is true afterwards. If it is false, call `follow` to
+ * open the new generation, and repeat the operation. In this file, the *log* is SQLite's write-ahead log.
  */
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import type { DatabaseSync, StatementSync } from 'node:sqlite'
@@ -94,8 +100,10 @@ export class Connection implements Disposable {
   }
 
   /**
-   * If true, every later generation will contain what this connection has seen. It usually costs one system call.
-   * @param revision - limits that promise to the keys up to a revision, so that frequent callers do not prevent a switch.
+   * Whether the open file is still the current generation. If so, every later generation will contain what this
+   * connection has seen, because this vetoes any pending copy that lacks it. It usually costs one system call.
+   * @param revision - limits that promise to the keys up to a revision, so that frequent callers do not prevent a
+   * switch.
    */
   isCurrent(revision: () => number = everything): boolean {
     if (readSync(this.#alarm, this.#byte, 0, 1, this.#settledBytes) === 0) return true
@@ -267,7 +275,10 @@ function modifiedMsOf(path: string): number | undefined {
   return statSync(path, { throwIfNoEntry: false })?.mtimeMs
 }
 
-/** Each writer does this, since the process that switched may have got no further. */
+/**
+ * Makes a switch of generations durable, and deletes the old files. Every writer does this when it opens the file,
+ * since the process that switched may have died before it could.
+ */
 function completeSwitch(files: StateFiles, path: string): void {
   syncFolder(files.folder)
   removeSuperseded(files, path)
@@ -302,7 +313,10 @@ export async function openState(files: StateFiles, waitMs: number): Promise<Open
   }
 }
 
-/** If the other users have lost their locks, SQLite rebuilds the index of the log. None of them may be writing then. */
+/**
+ * Opens a connection, if possible while no other process commits. If the others have lost their file locks
+ * (`outer-locks.ts`), SQLite rebuilds the index of the log on opening, and none of them may be writing then.
+ */
 async function connectBetweenCommits(files: StateFiles): Promise<Connection> {
   using locks = new OuterLocks(files.folder, identityOf(files.database))
   const deadline = performance.now() + openingTurnMsMax

@@ -1,9 +1,11 @@
 /**
- * Rights: 32 bits that say what the holder of a capability may do to its object.
+ * Defines the permission bits of a *capability*, which is a token that names one object, such as a queue or a file, and
+ * grants rights to it. An operation states which of the 32 bits it needs, and a capability carries the bits that it
+ * grants. Restricting a capability is a bitwise "and", so rights can never be added.
  *
- * The low eight bits are the classical rights of Amoeba's servers; the next four are the columns of a directory; each
- * service defines the upper sixteen itself. An operation states which bits it needs, and a capability carries the bits
- * it grants. Every restriction is a logical "and", so rights are never added.
+ * The low eight bits are the general rights, as in the Amoeba operating system. The next four apply to directories:
+ * like the owner, group and others of Unix, they select which *column* of permissions the holder gets for each entry.
+ * Each service defines the upper sixteen itself.
  */
 import { CardumenError, literalOf } from '../../base/cardumen-error.ts'
 import { quoted } from '../../base/excerpt.ts'

@@ -1,11 +1,17 @@
 /**
- * Finds the resource of a path or a capability, and checks that this process may use it.
+ * Resolves a path such as `/queues/mails` to the resource behind it, and checks that this process may use it. A
+ * *resource* is a queue, lock, topic, durable object or the like. Starting a job in a named queue comes here to learn
+ * the queue's id. A path that does not exist yet is created at its first use.
  *
- * The member checks the capability itself, since it also writes the rows of a lock itself. It trusts an answer for a
- * second, so that a lock can be taken again without a message; a revocation or a new mask takes that long to apply.
- * Durable objects are many, and a start should wait only for its commit. So the answers for objects and queues are renewed
- * from memory while nothing on their path has changed. An answer ends early once the member knows that a name on its
- * path has gone, since the next user of that path may be another customer.
+ * The *directory*, the system's tree of names, maps the path to a *capability*: a token that names one object and
+ * grants rights to it. A caller may also pass a capability directly. This process verifies it itself, since it also
+ * writes the resource's rows itself, with no server in between.
+ *
+ * An answer is cached for a second, so that a lock can be taken again without a message. A revocation or a change of
+ * rights therefore takes that long to apply. Durable objects are many, and starting a job should wait only for its
+ * commit. So the answers for objects and queues are *renewed* without a look-up while nothing on their path has
+ * changed. An answer is dropped early once a name on its path is known to have gone, since the next user of that path
+ * may be another customer.
  */
 import { assert } from '../../../base/assert.ts'
 import { reportAs } from '../../../base/background-errors.ts'
@@ -49,7 +55,10 @@ export { forgetRetired } from './retirement.ts'
 export { resourceIs, resourceKeyOf, readResource } from './rows.ts'
 
 const trustedMs = 1_000
-/** The limit for renewals from memory, since no watch reports the expiry of a directory's capability on the path. */
+/**
+ * A cached answer is renewed for at most this long, since nothing reports that the capability of a directory on its
+ * path has expired.
+ */
 const renewedMsMax = 60_000
 const resourcesKnownMax = 16_384
 const lookupsAtOnceMax = 4 * pathsPerLookupMax
@@ -72,7 +81,7 @@ interface Verified {
   readonly isNew?: true
 }
 
-/** What a look-up depends on, and when it began by the count of `NameChanges`. */
+/** The names that a look-up depends on, and the value of `NameChanges.mark` when it began. */
 interface Basis {
   readonly names: readonly string[]
   readonly mark: number
@@ -155,11 +164,14 @@ export class Resources {
     })
     if (resource.kind !== kind) throw wrongKind(target, `${withArticle(resource.kind)}, not ${withArticle(kind)}`)
     checkAllowed(target, kind, grant, right)
-    // Other kinds rely on getting the same object as from `cached`.
+    // Only a durable object gets a copy with `isNew`. Callers for other kinds rely on getting the very object that
+    // `cached` returns.
     return isNew && kind === 'object' ? { ...resource, isNew } : resource
   }
 
-  /** This member has moved or removed a name. Its next call must not wait for a watch to learn that. */
+  /**
+   * Call this when this process has moved or removed a name. Its next call must see that without waiting for a watch.
+   */
   onVacated(name: string): void {
     this.#changes.onChanged(name)
   }
@@ -278,7 +290,8 @@ export class Resources {
   }
 
   async #findOrCreate(path: string, names: readonly string[], kind: ResourceKind): Promise<Verified> {
-    // Adding a job must need only the engine, and a caller has no directory of its own.
+    // Adding a job must need only the database. A process that only makes calls avoids serving the directory, so it
+    // reads the directory's rows itself.
     if (kind === 'queue' && this.#member.reach.isCaller) {
       const stored = await this.#lookUpStored(names)
       if (stored !== undefined) return await this.#verify(path, stored, kind)
@@ -358,7 +371,7 @@ class NameChanges {
     this.#member = member
   }
 
-  /** Read this before the look-up. */
+  /** The number of changes seen so far. Read it before a look-up, to tell later which changes came after that. */
   get mark(): number {
     return this.#count
   }
@@ -406,7 +419,10 @@ class NameChanges {
       })
   }
 
-  /** Only an empty directory loses its head. A head that cannot be read ends the watch. */
+  /**
+   * A directory's *head* is the row that says what its last transaction changed. It is deleted only if the directory is
+   * empty, which affects no name. A head that cannot be decoded ends the watch.
+   */
   #onHeadChanged(change: Change): void {
     if (change.kind === 'delete') return
     for (const { kind, name } of decodeHead(change).changes) if (kind !== 'entered') this.onChanged(name)

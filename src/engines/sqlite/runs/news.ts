@@ -1,6 +1,10 @@
 /**
- * What each of the latest commits has changed, so that a process with thousands of waits checks only a few of them.
- * A commit adds one row with the hashes of its *topics*. Topics with the same hash cost a needless check.
+ * A short log of what the latest commits have changed in the runs, kept in the SQLite table `run_news`. A process may
+ * wait for thousands of runs at once, for example for their results. After a commit it reads this log, and checks only
+ * the waits that may be affected (`sqlite-run-waits.ts`).
+ *
+ * A *topic* is something that can be waited for, such as the end of one run. Each commit adds one row with the hashes
+ * of its topics. If two topics have the same hash, that only causes a needless check.
  */
 import type { Subject } from '../../../platform/run-store.ts'
 import { hashOf } from '../../key-hash.ts'
@@ -16,7 +20,10 @@ const sql = {
   after: 'SELECT sequence, topics FROM run_news WHERE sequence > ? ORDER BY sequence',
 }
 
-/** Workers always wait for deadlines, and must not wake for other news. */
+/**
+ * The name of the *bell* (a file that is watched for notifications) for the deadlines of runs. They have their own,
+ * because workers always wait for deadlines and must not be woken by every other commit.
+ */
 export const deadlineBell = 'deadlines'
 export const deadlineTopic: number = topicOf('deadline')
 

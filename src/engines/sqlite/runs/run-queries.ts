@@ -1,4 +1,7 @@
-/** Runs the statements of the run store. A row is a list of its columns. */
+/**
+ * A thin wrapper over SQLite's prepared statements. The run store, the tables that hold jobs and other durable runs,
+ * executes its SQL through it. A row is returned as an array of its columns, which costs less than an object.
+ */
 import type { SQLInputValue, StatementSync } from 'node:sqlite'
 
 export class Queries {
@@ -27,7 +30,10 @@ export class Queries {
     return this.rows<[string]>(sql, ...values).map(([json]) => JSON.parse(json) as Item)
   }
 
-  /** Reads growing pages, so that no statement stays open. The query ends with `paged`. */
+  /**
+   * Yields the rows on demand. It reads them in pages of growing size, so that no statement stays open if the caller
+   * stops early. The query must end with the clause `paged`.
+   */
   *lazily<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Generator<Row, void> {
     let offset = 0
     for (;;) {
@@ -57,7 +63,7 @@ export class Queries {
 /** Without the plus, SQLite plans the statement again whenever the parameter is bound. */
 export const limited = 'LIMIT +?'
 export const paged = 'LIMIT +? OFFSET +?'
-/** An empty array may be bound as NULL. */
+/** The placeholder for a blob parameter. The driver may bind an empty byte array as NULL, and this turns it back. */
 export const bytesParameter = "coalesce(?, x'')"
 
 /** The value for `limited`, also for Infinity. */

@@ -1,4 +1,10 @@
-/** Reads runs and their parts, and converts between facts and columns. */
+/**
+ * Maps a durable run, such as a job, to its rows in SQLite, and reads it back.
+ *
+ * A run's *facts* are the fields that the store searches and sorts by, such as its state, queue and owner. They are
+ * columns of the table `runs`. The rest is opaque bytes: its `details`, its `input` in `run_inputs`, and named *parts*
+ * in `run_parts`, such as the pages of its log of steps. `src/platform/run-store.ts` defines all of these.
+ */
 import type { SQLInputValue } from 'node:sqlite'
 import { attempt } from '../../../base/thrown.ts'
 import type { Candidate } from '../../../run-store/claims/lines.ts'
@@ -45,7 +51,10 @@ export const columnOf: Readonly<Record<Exclude<keyof RunFacts, 'lender'>, string
   tags: 'tags',
 }
 
-/** A lender is kept in the column `flag`, which already has an index. */
+/**
+ * A run's *lender* is the ancestor whose concurrency slot it shares. Its key is stored after this prefix in the column
+ * `flag`, because that already has an index, and no run has both a flag and a lender.
+ */
 const lenderPrefix = 'lender '
 
 const exactFacts = Object.keys(exactColumns) as (keyof typeof exactColumns)[]

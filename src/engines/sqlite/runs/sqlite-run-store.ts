@@ -1,4 +1,10 @@
-/** The run store of the embedded engine on the main thread. It reads the file itself, and sends writes to `run-writer.ts`. */
+/**
+ * Implements `RunStore` for SQLite. Through it, a worker claims jobs, and any process reads, finds and waits for runs.
+ * `src/platform/run-store.ts` states what each method must do.
+ *
+ * This class runs on the main thread. It answers reads directly from the database file. Claims and other writes are
+ * sent to the engine's writer thread, where `run-writer.ts` executes them.
+ */
 import type { Signal } from '../../../base/signal.ts'
 import type { Condition } from '../../../platform/engine.ts'
 import { factsAt } from '../../../run-store/claims/lines.ts'
@@ -108,7 +114,8 @@ export class SqliteRunStore implements RunStore {
 
   async endings(queue: string, cursor?: number): ReturnType<RunStore['endings']> {
     this.#checkOpen()
-    // Nothing is awaited first, so the cursor is from before all later writes of this engine object.
+    // A queue records the ends of its runs only while a reader follows it, which may take a write to turn on. Nothing
+    // is awaited before that is sent, so the cursor precedes all later writes of this engine object.
     const needsWrite = this.#reader.query((queries) => needsFollowing(queries, queue, realDateMs()))
     const followedAt = needsWrite ? await this.#ask<number>({ kind: 'follow', queue }) : undefined
     if (cursor === undefined) return { endings: [], cursor: followedAt ?? (await this.latestVersion()) }

@@ -1,4 +1,11 @@
-/** The calls of `until`. After a commit, it reads the news once, and checks only the waits whose topics have changed. */
+/**
+ * Implements `RunStore.until` for SQLite. With it, a process sleeps until something happens to a run, as when a caller
+ * awaits the result of a job. The waits of workers for new jobs are passed on to `worker-waits.ts`.
+ *
+ * SQLite cannot notify other processes. So a process that has committed *rings a bell*: it writes to a small file that
+ * the others watch. On a ring, this class reads the *news*, a log of the *topics* that recent commits have touched,
+ * such as the end of one run (`news.ts`). It then queries the database only for the waits with those topics.
+ */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import type { Signal } from '../../../base/signal.ts'
 import type { Subject } from '../../../platform/run-store.ts'
@@ -37,7 +44,10 @@ export class RunWaits {
   readonly #files: StateFiles
   readonly #forDeadlines = new Set<Wait>()
   readonly #byTopic = new Map<number, Set<Wait>>()
-  /** The last news that was handed out. Undefined if some may have passed while nothing waited. */
+  /**
+   * The position in the news up to which waits have been checked. Undefined if nothing was waiting, so that the news
+   * was not followed.
+   */
   #sequence: number | undefined
   #stopListening: (() => void) | undefined
   #stopListeningForDeadlines: (() => void) | undefined
@@ -79,7 +89,10 @@ export class RunWaits {
     for (const { end } of news.ended) end()
   }
 
-  /** Checks all waits, since a ring may be lost. A process that waits for no run stops listening to their news. */
+  /**
+   * The periodic check of all kinds of waits, which makes up for lost rings. If nothing waits for a run any more, it
+   * also stops watching the bell.
+   */
   look(): void {
     this.onRing()
     this.#checkDeadlines()
@@ -158,6 +171,7 @@ function topicsOf(subject: RunSubject): readonly number[] {
   }
 }
 
+/** Whether the event that the wait is for has happened. */
 function holds(queries: Queries, subject: RunSubject): boolean {
   switch (subject.kind) {
     case 'end':

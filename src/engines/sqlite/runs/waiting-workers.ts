@@ -1,9 +1,13 @@
 /**
- * The workers whose last claim has left a slot free. A commit that wakes a lane *calls* the one that has waited longest for
- * it: it removes that worker's row, and rings its bell afterwards. So the other workers sleep on.
+ * Decides which idle workers to wake when jobs become ready on SQLite, so that one new job does not wake all of them.
  *
- * A call only saves time and spreads the work. The claim decides who gets a run, and `worker-waits.ts` finds what a lost
- * call has left.
+ * A worker asks for jobs with a *claim*. If that leaves it with a free slot, it gets a row in the table `run_workers`.
+ * A *lane* is a set of runs that the same workers can take: those of one queue, module and route. A commit that gives a
+ * lane new work *calls* the workers that have waited longest for it, one for each new run. It deletes their rows, and
+ * after the commit it rings their *bells*, which are small files that they watch.
+ *
+ * A call is only a hint, which saves time and spreads the work. The next claim decides who gets a run. If a call is
+ * lost, the periodic check in `worker-waits.ts` finds the run.
  */
 import { isInScope, type Lane } from '../../../run-store/claims/lines.ts'
 import { hasLeftRoom, type Offer, type Scope } from '../../../platform/run-store.ts'
@@ -12,7 +16,7 @@ import { laneIdOf, type WokenLane } from './line-table.ts'
 import type { Queries } from './run-queries.ts'
 import { promisingLanes, type TableChoice } from './table-choice.ts'
 
-/** Workers that share a bell cost a needless claim. */
+/** Workers are hashed to this many bells. If two share one, a ring only causes a needless claim. */
 const bellsMax = 256
 
 const isPresent = 'EXISTS (SELECT 1 FROM kv WHERE key = while_present)'
@@ -62,7 +66,7 @@ export function removeAbsentWorkers(queries: Queries): void {
   queries.run(sql.removeAbsent)
 }
 
-/** Enters and calls workers during one commit. */
+/** Registers waiting workers and wakes them, during one commit. The caller rings `bells` afterwards. */
 export class WaitingWorkers {
   readonly bells = new Set<string>()
   /** The lanes for which a worker was called. */
@@ -76,8 +80,9 @@ export class WaitingWorkers {
   }
 
   /**
-   * A worker that has got nothing keeps its place.
-   * @param version - the latest that the claim has seen or written.
+   * Registers the worker as waiting if its claim has left a slot free, and otherwise removes it. A worker that got no
+   * run keeps its position in the waiting order.
+   * @param version - the latest version of the store that the claim has seen or written.
    */
   onClaimed(offer: Offer, choice: TableChoice, version: number): void {
     const { runs, isDependent } = choice
@@ -92,11 +97,15 @@ export class WaitingWorkers {
     }
   }
 
-  /** Call it once, at the end of a commit that has changed facts or queues. */
+  /**
+   * Chooses the workers to wake. Call it once, at the end of a commit that has changed runs or queues. *Dependent*
+   * workers are those whose claim was held back by the runs of other workers, so any change may help them.
+   */
   call(woken: Iterable<WokenLane>, version: number): void {
     for (const row of this.#queries.rows<WorkerRow>(sql.dependents, version)) this.#call(row)
     for (const { lane, newRuns } of woken) this.#callFor(lane, Math.max(1, newRuns), version)
-    // A worker without a free slot hands over the lanes that it was called for, and the times that it waited for.
+    // A worker that is now full cannot take the remaining runs of its lanes, nor those that come due later. So another
+    // worker is woken for each of those lanes.
     for (const offer of this.#filledOffers.values()) {
       if (this.#uncalledOf(offer.module, version).size === 0) continue
       for (const lane of promisingLanes(this.#queries, offer))
@@ -123,7 +132,10 @@ export class WaitingWorkers {
     this.bells.add(bellOfRow(row))
   }
 
-  /** Leaves out the workers that have seen this version. */
+  /**
+   * The module's waiting workers that this commit has not woken yet, except those whose claim has already seen
+   * `version`.
+   */
   #uncalledOf(module: string, version: number): Set<WorkerRow> {
     const rows = this.#uncalled.get(module) ?? new Set(this.#queries.rows<WorkerRow>(sql.ofModule, module, version))
     this.#uncalled.set(module, rows)

@@ -1,6 +1,13 @@
 /**
- * The calls of `until` for work. A wait ends when its worker is called (`waiting-workers.ts`), which takes no read.
- * A call may be lost, or go to a worker that does not claim. So each wait also looks at the lanes from time to time.
+ * Lets an idle worker on SQLite sleep until it is worth asking for jobs again. It implements `RunStore.until` for the
+ * subject `work`.
+ *
+ * A worker asks for jobs with a *claim*, whose *offer* says which runs it can take and how many. If slots stay free, it
+ * waits here. A process that commits a new job picks a waiting worker and rings its *bell*, a small file that the
+ * worker watches (`waiting-workers.ts`). That ends the wait without any query.
+ *
+ * A ring may be lost, or go to a worker that then does not claim. So from time to time, each wait also checks in the
+ * database whether another claim could get more. Such a check is called a *look*.
  */
 import type { Signal } from '../../../base/signal.ts'
 import type { Wake } from '../../../run-store/claims/source.ts'
@@ -11,10 +18,10 @@ import { readLatestVersion } from './run-rows.ts'
 import { mayGetMore } from './table-choice.ts'
 import { bellOf, isWaiting } from './waiting-workers.ts'
 
-/** The wait of an offer about which nothing is known, for example because its worker's key is absent. */
+/** How long to wait if the claim has left no `ClaimEnd` to compare with, as when the worker's own row was missing. */
 const blindWaitMs = 1_000
 
-/** What a claim has left behind. */
+/** The state of the store at the end of a claim. Later checks compare with it to see whether anything is new. */
 export interface ClaimEnd {
   readonly version: number
   readonly wake: Wake
@@ -77,7 +84,7 @@ export class WorkerWaits {
     })
   }
 
-  /** Call it at most a second after any commit. */
+  /** Ends the waits for which another claim is worthwhile. It must be called within a second of any commit. */
   look(): void {
     this.#looks++
     for (const [end, claim] of this.#waits) if (claim !== undefined && this.#isWorthRepeating(claim)) end()

@@ -1,4 +1,13 @@
-/** What the services get from a real host: its disk, its users and the processes that it starts. */
+/**
+ * Supplies a system's services with what they need from a real machine: folders on its disk, facts about the user and
+ * the process, and a way to start other programs. The services never use Node's APIs for these themselves, so that the
+ * simulator can supply virtual ones instead.
+ *
+ * It is called when a process joins. For a job, it provides the folder for large values and `runAsJob`, which makes the
+ * job known to the code that it runs. The *state folder* is where a system keeps its data on this machine. A *kept
+ * service* is a program that the system's daemons keep running. A *confined* process runs under Node's permission
+ * model.
+ */
 import { freemem } from 'node:os'
 import { isPostgresAddress } from '../../../engines/engine-address.ts'
 import { currentJob } from '../../../os/workers/current-job.ts'
@@ -58,7 +67,7 @@ export function hostEnvironment(
         ...(hasNamedFolder === true && { folder: currentFolder() }),
       }),
       currentFolder,
-      // A kept service inherits from its host instead.
+      // A kept service gets the environment of its host, and not that of the process that submitted it.
       variablesWith: (given) => (copyVariable in given ? given : { ...submittedVariables(), ...given }),
       searchPathFor: withHostSearchPath,
       async start(start, ...call) {
@@ -112,8 +121,8 @@ export function processesOf(
   return {
     ...childProcesses,
     start: async (spec, events) => {
-      // A user process must not join, and only talks through its relay. It learns neither where the engine is, nor the
-      // capability to which its crashes are reported.
+      // A user process (a program with restricted rights) must not join, and only talks through its relay. It learns
+      // neither where the engine is, nor the capability to which its crashes are reported.
       if (spec.relay !== undefined)
         return await childProcesses.start({ ...spec, env: { ...spec.env, [faultsVariable]: '' } }, events)
       const isKeptService = copyVariable in spec.env
@@ -141,7 +150,8 @@ export function processesOf(
       if (isConfinedProgram) nodeArguments.push(...readable.map((path) => `--allow-fs-read=${path}`))
       const own = !hasChosenSystem && { ...joinVariables, ...stored, ...ofKey }
       const env = { ...(isKeptService && login?.variables), ...spec.env, ...own, ...pooler }
-      // A kept service cannot reserve a card, and uses those of its own settings.
+      // If this host hands out its GPUs, a program that has reserved none sees none. A kept service cannot reserve any,
+      // and uses those that its own settings name.
       if (!isKeptService)
         Object.assign(
           env,

@@ -1,13 +1,19 @@
 /**
- * Finds the run that a caller's key names. Every route that takes a key comes here.
+ * Finds a run by the key that a caller has given, as when it asks for a job's result or cancels it, even if the run has
+ * since moved to another key.
  *
- * A run may have a second name. Its *generated key* is the one that its start returned before the declared key was known (`../execute/late-key.ts`).
- * The run may change its key during a call, so the call is repeated whenever it meets the row that was left behind.
+ * A function can declare that the key of its runs is derived from their arguments. A starter that lacks the function's
+ * code cannot compute that key, so the run begins under a *generated key*. The first worker moves it to the declared
+ * key, and leaves a forwarding row under the generated one (`../execute/late-key.ts`). That can happen in the middle of
+ * a caller's request. So a request that meets a forwarding row is repeated with the new key.
  */
 import type { Engine } from '../../../platform/engine.ts'
 import { existingRun, KeySuperseded, laterKeyOf, readableRunsAt, type StoredRun } from '../state/rows.ts'
 
-/** Asks about the run that has this key or this generated key. `ask` must read the run with `existingRun`. */
+/**
+ * Calls `ask` with the key, and again with the new key if the run has moved. `ask` must read the run with
+ * `existingRun`, which throws `KeySuperseded` at a forwarding row.
+ */
 export async function withStoredKey<Answer>(key: string, ask: (storedKey: string) => Promise<Answer>): Promise<Answer> {
   try {
     return await ask(key)
@@ -22,7 +28,7 @@ export function findRun(engine: Engine, key: string): Promise<StoredRun> {
   return withStoredKey(key, (stored) => existingRun(engine, stored))
 }
 
-/** Like `readableRunsAt`, but a generated key gives the run that has left it. */
+/** Like `readableRunsAt`, but follows forwarding rows to the runs that have moved. */
 export async function readableRunsNamed(engine: Engine, keys: readonly string[]): Promise<StoredRun[]> {
   const runs = await readableRunsAt(engine, keys)
   if (runs.every(({ row }) => laterKeyOf(row) === undefined)) return runs

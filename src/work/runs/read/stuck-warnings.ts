@@ -1,7 +1,10 @@
 /**
- * Warns of runs that no member can take, and of awaited runs that a child or a pause holds up. Such runs wait
- * without an error, so a program would otherwise hang silently. Warnings are best effort: a failed check is not
- * retried.
+ * Prints a warning when a run makes no progress for a reason that a person has to fix. Such a run waits without an
+ * error, so a program that awaits its result would otherwise hang silently.
+ *
+ * It warns if no live worker has the run's code, if the code no longer fits the run, if its queue or all work is
+ * paused, or if one of its child runs is stuck. The checks begin a few seconds after a caller starts to wait for a
+ * result, or after this process finds that it lacks a module. They are best effort: a check that fails is not retried.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { anyOutage, unreadableCodes } from '../../../base/temporary-errors.ts'
@@ -15,7 +18,7 @@ import { storedProblemOf } from './inspect.ts'
 import { holdupOf } from '../wait/stuck-children.ts'
 import { hasEnded, readRun, type RunRow, unlessUnreadable } from '../state/rows.ts'
 
-/** Members that are just starting get this long to take a module. */
+/** The delay before the first check, which gives workers that are just starting the time to register their code. */
 const graceMs = 3_000
 const runsPerLookMax = 16
 /** An awaited run is checked repeatedly while the wait lasts, at intervals that double up to this limit. */

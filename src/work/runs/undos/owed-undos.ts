@@ -1,6 +1,14 @@
 /**
- * What a run owes: the undos that should have run and have not succeeded, and the steps that a cancellation has skipped. The
- * journal decides that. The row repeats the first few, which gives the run the flag `owing` and keeps it from being removed.
+ * Works out which cleanup a run has left undone, and words it for operators. It is used when a run ends, and when a
+ * person inspects or retries one.
+ *
+ * An *undo* is a function that takes a step back if the run fails or is cancelled, like a compensation in a saga. It is
+ * *open* once its step may have taken effect. A run *owes* the open undos that should have run but have not succeeded,
+ * and also the steps that a cancellation has skipped.
+ *
+ * The run's *journal*, the log of its steps, is the source of truth (`../../journal/undo-ledger.ts`). The first few
+ * items are copied to the run's row as `owedUndos`. That gives the run the flag `owing`, by which operators find it,
+ * and which keeps it from being removed when it expires.
  */
 import type { Engine } from '../../../platform/engine.ts'
 import type { RetryVerdict, StepIdentity, UndoNote } from '../../model/journal.ts'
@@ -21,7 +29,7 @@ export const notesPerCommit = 1_000
 export type StoredUndo = OpenUndo<StoredValue>
 type Journal = readonly StoredEntry[]
 
-/** Whether the run's end needs a look at its journal. */
+/** Whether the run has had any undo, so that its journal must be examined when it ends. */
 export function mayOwe({ hasUndos, earlierUndos }: RunRow): boolean {
   return (hasUndos ?? earlierUndos) !== undefined
 }
@@ -30,13 +38,19 @@ export function openUndosOf(journal: Journal): StoredUndo[] {
   return new UndoLedger<StoredValue>(journal).open
 }
 
-/** A run that has not ended may still get to its undos, so it owes only those that have failed. */
+/**
+ * The undos that the run owes. A run that has not ended may still execute its undos, so it owes only those that have
+ * failed.
+ */
 export function owedIn(journal: Journal, state: RunRow['state']): StoredUndo[] {
   if (hasEnded(state)) return new UndoLedger<StoredValue>(journal).owed(state.kind === 'done')
   return openUndosOf(journal).filter(({ reason }) => reason === 'failed')
 }
 
-/** A run that has not ended may still get another attempt at these steps. */
+/**
+ * The steps that a cancellation has skipped. They count only once the run has ended, since another attempt may still
+ * execute them.
+ */
 export function skippedIn(journal: Journal, state: RunRow['state']): SkippedStep<StoredValue>[] {
   return hasEnded(state) ? new UndoLedger<StoredValue>(journal).skips.open : []
 }
@@ -51,7 +65,7 @@ export function listOfOwed(journal: Journal, row: Pick<RunRow, 'state' | 'earlie
   return listed(hasEnded(state) && state.kind !== 'done' ? [...own, ...earlierUndos] : own)
 }
 
-/** All that a run owes. The journal is read only if the run's own list may be cut. */
+/** The complete list of what a run owes. The journal is read only if the list in the row may have been truncated. */
 export async function allOwedUndos(engine: Engine, { key, owedUndos = [] }: RunSummary): Promise<readonly OwedUndo[]> {
   const run = owedUndos.length < listedMax ? undefined : await readRun(engine, key)
   if (run === undefined) return owedUndos
@@ -61,7 +75,11 @@ export async function allOwedUndos(engine: Engine, { key, owedUndos = [] }: RunS
   return hasEnded(endedAs) && endedAs.kind !== 'done' ? [...own, ...earlierUndos] : own
 }
 
-/** The field `earlierUndos` after a `step.continueAs`. It has each name once, since a loop repeats its steps. */
+/**
+ * The field `earlierUndos` after a `step.continueAs`, which restarts the run with an empty journal. The open undos can
+ * then no longer run, so they are remembered in case the run fails or is cancelled. Each name is listed once, since a
+ * loop repeats its steps.
+ */
 export function carriedOver({ earlierUndos = [] }: RunRow, journal: Journal): RunRow['earlierUndos'] {
   const undos = new Map(earlierUndos.map((undo) => [undo.step, undo]))
   const ledger = new UndoLedger<StoredValue>(journal)
@@ -82,7 +100,7 @@ export function listed(undos: readonly OwedUndo[]): RunRow['owedUndos'] {
 function describeSkipped(skipped: readonly SkippedStep<StoredValue>[]): OwedUndo[] {
   if (skipped[0] === undefined) return []
   const { step, error } = skipped[0]
-  // A refund may follow a long loop.
+  // Show the last names as well as the first, because an important step such as a refund may follow a long loop.
   const labels = skipped.map((each) => numberedNameOf(each.step))
   const names = labels.length > 2 * wordedMax ? labels.toSpliced(wordedMax, labels.length - 2 * wordedMax, '…') : labels
   const advice =
@@ -125,7 +143,10 @@ export function unreadChildrenOf(inbox: Iterable<InboxItem>): string[] {
   return [...inbox].flatMap((item) => (item.kind === 'child' && item.hasOpenUndos === true ? item.key : []))
 }
 
-/** The notes by which a run owes the undos of those of these children that its code has not dealt with. */
+/**
+ * Journal entries which record that the run owes the undos of these child runs. A child is left out if the journal
+ * already has its result or its undo.
+ */
 export function notesOfChildren(journal: Journal, keys: readonly string[], atMs: number): StoredEntry[] {
   const calls = new Map<string, string>()
   // A success that comes after a cancellation is recorded, and yet stays in the inbox.
@@ -147,18 +168,27 @@ export function isFailedUndo(entry: StoredEntry): boolean {
   return entry.kind === 'failed' && entry.undoes !== undefined
 }
 
-/** After an operator's retry of the undos, all that are left count as new. */
+/**
+ * The owed undos that the earlier row did not list. After an operator has retried the undos, all that are left count as
+ * new.
+ */
 export function newlyOwed({ owedUndos = [], endedAs }: RunRow, before: RunRow | undefined): readonly OwedUndo[] {
   const known = before?.endedAs === endedAs ? (before?.owedUndos ?? []) : []
   return owedUndos.filter(({ message }) => !known.some((undo) => undo.message === message))
 }
 
-/** With an objection, the end of a run whose steps may no longer be in force. */
+/**
+ * Adds an *objection* to a run's end: a reason why a retry cannot safely keep the recorded steps, such as that one of
+ * them has been undone.
+ */
 export function withObjection(end: EndedState, objection: Objection | undefined): EndedState {
   return objection === undefined ? end : withVerdict(end, verdictOf(objection))
 }
 
-/** Replaces what the end says about a retry. No later verdict can tell what has become of a step that was given up. */
+/**
+ * Replaces what the run's end says about whether a retry is safe. An objection about a step that was given up stays,
+ * since no later check can tell whether that step took effect.
+ */
 export function withVerdict(end: EndedState, { mayBeUndone, needsForce, retryObstacle }: RetryVerdict): EndedState {
   if (end.kind === 'done' || (end.needsForce === true && end.retryObstacle?.reason === 'given-up')) return end
   const { kind, atMs, value, keepsResults } = end
