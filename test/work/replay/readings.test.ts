@@ -37,12 +37,15 @@ const nameIn = <Table extends object>(table: Table) => fc.constantFrom(...(Objec
 it('generated functions read the same in every replay, whatever a logger reads after them', async () => {
   const stretch = fc.record({ reads: fc.array(nameIn(sources), { maxLength: 5 }), next: nameIn(steps) })
   const property = fc.asyncProperty(fc.array(stretch, { minLength: 1, maxLength: 5 }), fc.nat(), async (program, n) => {
+    // `VirtualRun` wraps the function, which therefore has the real `Date` until its first step, as a job has. Its reading is
+    // then the time at which it has accessed the class, and the clock can tick between that and the call.
+    const isExact = (name: string, index: number): boolean => index > 0 || (name !== 'date' && name !== 'text')
     const seen: unknown[][] = []
     let calls = n
     const run = new VirtualRun(async () => {
       calls++
       for (const [index, { reads, next }] of program.entries()) {
-        const values = reads.map((name) => sources[name]())
+        const values = reads.filter((name) => isExact(name, index)).map((name) => sources[name]())
         assert.deepEqual(values, (seen[index] ??= values))
         for (let count = (calls + index) % 3; count > 0; count--) readAll()
         await steps[next](`step ${index}`)
