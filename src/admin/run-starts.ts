@@ -72,9 +72,9 @@ export async function argumentsOf({ internals }: System, key: string): Promise<u
 
 /**
  * A tool takes up the work of a failed run once, unless the operator includes the runs that were forked.
- * @param wasFailed - the operator has decided on a view in which the run had not succeeded.
+ * @param wasFailed - the operator has decided on a view in which the run had not succeeded. Undefined without a view.
  */
-export function onceUnless(include: readonly Exclusion[] = [], wasFailed = false): ReplacedOnce | undefined {
+export function onceUnless(include: readonly Exclusion[] = [], wasFailed?: boolean): ReplacedOnce | undefined {
   return include.includes('forked') ? undefined : { wasFailed }
 }
 
@@ -95,7 +95,7 @@ export async function startAgain(
 export function unlessRefused(key: string, answer: StartedRun | RefusedFork): StartedRun {
   if (!('reason' in answer)) return answer
   const fact =
-    answer.reason === 'forked' ? `already started again as ${JSON.stringify(answer.fork)}` : 'retried meanwhile'
+    answer.reason === 'forked' ? `already started again as ${JSON.stringify(answer.fork)}` : 'already retried'
   throw new CardumenError(
     'run-exists',
     `The work of the run ${JSON.stringify(key)} was ${fact}, so nothing was started.`,

@@ -1,6 +1,7 @@
 /** A failed run is taken up once, whichever routes ask for that, and in whichever order. */
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
+import { z } from 'zod'
 import { runProblems } from '../../src/admin/problems/work-problems.ts'
 import { defineWork, join, step, type System } from '../../src/cardumen.ts'
 import { workOperations } from '../../src/console/work/work-operations.ts'
@@ -11,10 +12,33 @@ import { fc } from '../support/seeded-properties.ts'
 
 /** How often each order was charged. An order without an entry is declined. */
 const charges = new Map<string, number>()
+const [tidying, tidied] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
 const functions = {
   order: (id: string): Promise<void> =>
     step('charge', () => void charges.set(id, (charges.get(id) ?? assert.fail('declined')) + 1)),
   basket: (id: string): Promise<void> => step.call('item', functions.order, id),
+  async starter(id: string): Promise<void> {
+    await step.start('item', functions.order, id)
+    await step('check', () => assert.ok(charges.has(id)))
+  },
+  async patient(id: string): Promise<void> {
+    const call = (name: string) => step.with({ key: `${id}-item` }).call(name, functions.order, id)
+    await call('first').catch(() => step.receive('again', z.unknown()))
+    await call('second')
+  },
+  async tidy(id: string): Promise<void> {
+    try {
+      if (await step('is new', () => !charges.has(id))) await step.sleep('wait', 3_600_000)
+    } catch {
+      await step.cleanup(() =>
+        step('tidy up', () => {
+          tidying.resolve()
+          return tidied.promise
+        }),
+      )
+    }
+    await functions.order(id)
+  },
 }
 const shop = defineWork('shop', functions)
 const closing = new AbortController()
@@ -127,6 +151,87 @@ it('leaves the replacements out when all that match are started again a second t
       leftOutOfFork: 2,
     }),
   )
+})
+
+const stateIs = (key: string, state: string): Promise<unknown> =>
+  eventually(async () => assert.equal((await system.runs.get(key).describe()).state, state))
+
+it('does not retry a child that a replaced parent has only started', async () => {
+  await assert.rejects(system.open(shop).starter.with({ key: 'starter', tags: ['starter'] })('starter'))
+  await stateIs('starter/item', 'failed')
+  charges.set('starter', 0)
+  await consoles[0]?.workRerun.run({ key: 'starter', newKey: 'starter-2' }, signal)
+  await system.runs.get('starter-2').result()
+  assert.equal(await system.runs.get('starter/item').retry(), false)
+  assert.equal(await chargesOf('starter'), 1)
+})
+
+it('does not let a waiting parent call a replaced child again', async () => {
+  const parent = await system
+    .open(shop)
+    .patient.with({ key: 'patient', tags: ['patient'] })
+    .start('patient')
+  await stateIs('patient-item', 'failed')
+  charges.set('patient', 0)
+  await consoles[0]?.workRerun.run({ key: 'patient-item' }, signal)
+  await parent.send('again', true)
+  await assert.rejects(parent.result(), /declined/)
+  assert.equal(await chargesOf('patient'), 1)
+})
+
+it('replaces a run only once while it cleans up after a cancellation', async () => {
+  const { workRerun } = consoles[0] ?? assert.fail()
+  const run = await system.open(shop).tidy.with({ key: 'tidy' }).start('tidy')
+  await stateIs('tidy', 'waiting')
+  await run.cancel()
+  await tidying.promise
+  charges.set('tidy', 0)
+  await workRerun.run({ key: 'tidy', newKey: 'tidy-2' }, signal)
+  const second = await workRerun.run({ key: 'tidy' }, signal)
+  tidied.resolve()
+  assert.partialDeepStrictEqual(second, { reason: 'forked' })
+})
+
+it('does not resume a replaced run that has stopped, when its code comes back', async () => {
+  const releaseOf = (name: string) =>
+    defineWork('stopping', {
+      async order(id: string) {
+        await step(name, () => 1)
+        if (await step('is new', () => !charges.has(id))) await step.receive('go', z.unknown())
+        await functions.order(id)
+      },
+    })
+  const serving = async (release: string, name: string): Promise<System> => {
+    const worker = await join({ home: sandbox.home, release, logger: { warn() {}, error() {} } })
+    await worker.serve(releaseOf(name))
+    return worker
+  }
+  const keys = ['stopped', 'witness']
+  {
+    await using first = await serving('1', 'reserve')
+    for (const key of keys) await first.open(releaseOf('reserve')).order.with({ key }).start(key)
+    for (const key of keys) await stateIs(key, 'waiting')
+  }
+  {
+    await using _second = await serving('2', 'book')
+    for (const key of keys) charges.set(key, 0)
+    for (const key of keys) await system.runs.get(key).send('go', true)
+    for (const key of keys) await stateIs(key, 'stopped')
+    await consoles[0]?.workRerun.run({ key: 'stopped', newKey: 'stopped-2' }, signal)
+    await system.runs.get('stopped-2').result()
+  }
+  await using _third = await serving('3', 'reserve')
+  await stateIs('witness', 'done')
+  assert.deepEqual([(await system.runs.get('stopped').describe()).state, charges.get('stopped')], ['stopped', 1])
+})
+
+it('refuses on the command line to start again what a colleague has retried', slow, async () => {
+  await failedOrder('retried')
+  await system.runs.get('retried').retry()
+  assert.equal(await chargesOf('retried'), 1)
+  const { code, stderr } = await sandbox.run(['work', 'rerun', 'retried'])
+  assert.equal(code, 1)
+  assert.match(stderr, /already retried.*--include forked/s)
 })
 
 it('refuses a second replacement on the command line, and its hint gives one', slow, async () => {

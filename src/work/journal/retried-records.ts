@@ -78,7 +78,12 @@ export function isRetriedCall(journal: readonly EntryWith[], call: Extract<Entry
   const latest = journal.findLastIndex(
     (entry) => entry.kind === 'child' && entry.key === call.key && idOf(entry) === idOf(call),
   )
-  return latest >= 0 && journal.slice(latest).some((entry) => entry.kind === 'retried' && 'skipsUnasked' in entry)
+  return latest >= 0 && wasRetried(journal.slice(latest))
+}
+
+/** Whether these entries include a retry that an operator or a parent has asked for. A further attempt does not count. */
+export function wasRetried(journal: readonly EntryWith[]): boolean {
+  return journal.some((entry) => entry.kind === 'retried' && 'skipsUnasked' in entry)
 }
 
 /** What retries mean for the keys of steps. */

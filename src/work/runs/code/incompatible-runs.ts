@@ -33,7 +33,8 @@ import { retryInBackground } from '../../../core/store/retry.ts'
 import { valueOf } from '../../../core/store/row-formats.ts'
 import { atWallTime } from '../../../core/store/wall-timer.ts'
 import { lookalikesAmong } from '../decide/routing.ts'
-import { updateOf } from '../state/run-transactions.ts'
+import { startedForksOf } from '../state/fork-notes.ts'
+import { noChange, together, updateOf } from '../state/run-transactions.ts'
 import { isCancelAsked } from '../state/run-parts.ts'
 import { foundPages, readableRunsOf, type StoredRun } from '../state/rows.ts'
 import { enter } from '../state/transitions.ts'
@@ -162,9 +163,12 @@ export class IncompatibleRuns {
       }
       if (!(await workers.routeOf(run.row)).mayFit) return -Infinity
     }
+    // A fork has taken over the work of this stopped run, which would otherwise be done twice.
+    const forks = state.kind === 'stopped' ? await startedForksOf(engine, run) : undefined
+    if (forks !== undefined && forks.keys.length > 0 && !(await isCancelAsked(engine, run.key))) return Infinity
     const wasStopped = (!hasReason && state.kind === 'stopped') || undefined
     const change = updateOf(run, { state: enter.ready('resume', clock.wallMs()), referredTo: undefined, wasStopped })
-    if (!(await engine.transact(change)).succeeded) this.#note(run.key)
+    if (!(await engine.transact(together(change, forks?.unchanged ?? noChange))).succeeded) this.#note(run.key)
     return -Infinity
   }
 

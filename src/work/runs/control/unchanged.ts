@@ -7,7 +7,7 @@ import { type Exclusion, exclusions, type RetryOptions, type UnchangedRun } from
 import type { RetryRefusal } from './kept-by-retry.ts'
 import { childrenToRetry } from '../create/children.ts'
 import { startedForksOf } from '../state/fork-notes.ts'
-import { movedParentOf } from '../state/moved-runs.ts'
+import { isChildOf, movedParentOf } from '../state/moved-runs.ts'
 import { noChange, type RunChange, together } from '../state/run-transactions.ts'
 import { isCancelAsked } from '../state/run-parts.ts'
 import { readRun, type StoredRun, unlessUnreadable } from '../state/rows.ts'
@@ -85,8 +85,11 @@ export async function checkExclusions(
   unless: readonly Exclusion[],
 ): Promise<ExclusionCheck> {
   const conditions: RunChange[] = []
-  for (const each of unless.length === 0 ? [] : await withRelatives(engine, run)) {
-    if (unless.includes('cancelled') && (await wasCancelled(engine, each)))
+  const relatives = unless.length === 0 ? [] : await withRelatives(engine, run)
+  // A fork starts its own children, so it also replaces those that its source has only started, and does not await.
+  const starter = unless.includes('forked') ? await startingParent(engine, relatives) : undefined
+  for (const each of starter === undefined ? relatives : [...relatives, starter]) {
+    if (each !== starter && unless.includes('cancelled') && (await wasCancelled(engine, each)))
       return { exclusion: 'cancelled', stillUnforked: noChange }
     if (!unless.includes('forked')) continue
     const { keys, unchanged } = await startedForksOf(engine, each)
@@ -114,7 +117,19 @@ async function withRelatives(engine: Engine, run: StoredRun): Promise<StoredRun[
   return [...runs.values()]
 }
 
-async function awaitingParent(engine: Engine, { row }: StoredRun): Promise<StoredRun | undefined> {
-  if (row.parent?.awaits !== true) return undefined
+/** The run that has started the topmost of these relatives with `step.start`, if there is one. */
+async function startingParent(engine: Engine, relatives: readonly StoredRun[]): Promise<StoredRun | undefined> {
+  const started = relatives.findLast(({ row }) => row.parent?.awaits === false)
+  const parent = started && (await parentOf(engine, started))
+  const isNew = parent !== undefined && relatives.every(({ key }) => key !== parent.key)
+  return started !== undefined && isNew && isChildOf(started.row, parent) ? parent : undefined
+}
+
+async function awaitingParent(engine: Engine, run: StoredRun): Promise<StoredRun | undefined> {
+  return run.row.parent?.awaits === true ? await parentOf(engine, run) : undefined
+}
+
+async function parentOf(engine: Engine, { row }: StoredRun): Promise<StoredRun | undefined> {
+  if (row.parent === undefined) return undefined
   return (await movedParentOf(engine, row)) ?? (await readRun(engine, row.parent.key).catch(unlessUnreadable))
 }

@@ -22,6 +22,8 @@ import { rowNameOf } from '../../../platform/run-store.ts'
 import { encodeRow } from '../../../core/store/row-formats.ts'
 import { childKeyIn, idOf, outcomeKeyOf } from '../../journal/entries.ts'
 import { JournalView } from '../../journal/journal-view.ts'
+import { isRetriedCall } from '../../journal/retried-records.ts'
+import { startedForksOf } from '../state/fork-notes.ts'
 import { underNameOf } from '../code/module-moves.ts'
 import type { Starts } from './run-creation.ts'
 import { noticeOfOwed } from '../undos/notices.ts'
@@ -98,6 +100,8 @@ interface ExistingChild {
   readonly end: EndedState | undefined
   /** The step is repeated by a retry of the parent, and a retry of the shared child would need no `force`. */
   readonly isRetried?: boolean
+  /** A fork has taken over the child's work, so a further call must not repeat it. */
+  readonly isForked?: boolean
 }
 
 /**
@@ -130,7 +134,8 @@ export function decideChild(parent: string, entry: ChildEntry, existing: Existin
   if (end === undefined) return { kind: 'await' }
   if (isShared)
     return end.kind === 'failed' && existing.isRetried === true ? { kind: 'retry' } : { kind: 'report', end }
-  return end.kind === 'done' || end.mayBeUndone === true ? { kind: 'report', end } : { kind: 'retry' }
+  const isFinal = end.kind === 'done' || end.mayBeUndone === true || existing.isForked === true
+  return isFinal ? { kind: 'report', end } : { kind: 'retry' }
 }
 
 /**
@@ -297,7 +302,8 @@ async function useOfExisting(
   const compared = entry.isKeyChosen === true ? call : { ...call, carried: row.carried }
   const fits = usesExisting ? isSameFunction(row, call) : await isSameCall(stores.contents, row, compared)
   const isRetried = isShared && type === 'call' && row.state.kind === 'failed' && (await parent.retries(entry, child))
-  const decision = decideChild(parent.key, entry, { isOwn, fits, isShared, end, isRetried })
+  const isForked = !isShared && end !== undefined && (await isForkedFor(stores.engine, parent, entry, child))
+  const decision = decideChild(parent.key, entry, { isOwn, fits, isShared, end, isRetried, isForked })
   if (decision.kind === 'stop') throw decision.error
   if (decision.kind === 'leave') return noChange
   if (decision.kind === 'report') {
@@ -327,6 +333,12 @@ async function useOfExisting(
   if (row.parent?.awaits === true) return unchanged(child)
   // After this write, the child's current owner can no longer commit, so the child must be claimed again.
   return updateOf(child, { ...lent, parent: link, state: enter.ready('requeue', atMs) })
+}
+
+/** A retry of the parent has already checked the forks of its children, or an operator has overruled that. */
+async function isForkedFor(engine: Engine, parent: StoredRun, call: ChildEntry, child: StoredRun): Promise<boolean> {
+  if (child.row.state.kind === 'done' || (await startedForksOf(engine, child)).keys.length === 0) return false
+  return !isRetriedCall(await readableJournal(engine, parent), call)
 }
 
 /** Fails if the run has ended since it was read. It does not conflict with the commits of the run's steps. */

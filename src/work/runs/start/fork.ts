@@ -10,7 +10,7 @@ import { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Engine } from '../../../platform/engine.ts'
 import { retentionFor, retentionTimesOf } from '../../model/run-retention.ts'
 import type { WriteGuard } from '../../../core/store/engine-request.ts'
-import type { Recorded } from '../../journal/retried-records.ts'
+import { type Recorded, wasRetried } from '../../journal/retried-records.ts'
 import { withReadingsOfFork } from '../../journal/recorded-readings.ts'
 import { JournalView } from '../../journal/journal-view.ts'
 import {
@@ -31,7 +31,7 @@ import { isSameFailure } from '../state/kept-failures.ts'
 import { noteOfFork } from '../state/fork-notes.ts'
 import { type Claim, isOver, vacate, withInstance } from '../create/key-reuse.ts'
 import type { MessageParts } from '../wait/inbox-messages.ts'
-import { holderKeyOf, pagePartOf, readJournal } from '../state/run-parts.ts'
+import { holderKeyOf, isCancelAsked, pagePartOf, readableJournal, readJournal } from '../state/run-parts.ts'
 import {
   existingRun,
   isFinished,
@@ -67,8 +67,11 @@ export interface Fork extends Claim {
  * has already done so.
  */
 export interface ReplacedOnce {
-  /** The caller has seen the source as failed, cancelled or stopped. If it no longer is, it was retried. */
-  readonly wasFailed: boolean
+  /**
+   * The caller has seen the source as failed, cancelled or stopped. If it no longer is, it was retried. It is undefined on a
+   * command line, which cannot know what its user has seen. Then any earlier retry of the source counts.
+   */
+  readonly wasFailed: boolean | undefined
 }
 
 export type RefusedFork = { readonly reason: 'forked'; readonly fork: string } | { readonly reason: 'retried' }
@@ -78,7 +81,7 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
   const { member, contents, versions } = parts
   const { engine, clock } = member
   const { key, startId, from } = fork
-  let wasFailed = fork.once?.wasFailed === true
+  let wasFailed = fork.once === undefined ? false : fork.once.wasFailed
   for (;;) {
     const existing = await readRun(engine, key)
     if (existing !== undefined && isOver(existing.row, clock.wallMs()) && key !== from.key) {
@@ -89,12 +92,13 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
     const source = await existingRun(engine, from.key)
     if (source.row.isBeingRemoved === true) throw unknownRun()
     let stillFailed = noChange
-    if (fork.once !== undefined && awaitsRetry(source)) {
+    if (fork.once !== undefined && (awaitsRetry(source) || (await isBeingCancelled(engine, source)))) {
       const { fork: earlier, stillUnforked } = await checkExclusions(engine, source, ['forked'])
       if (earlier !== undefined) return { reason: 'forked', fork: earlier }
-      stillFailed = together(unchanged(source), stillUnforked)
+      // A run that is cleaning up changes all the time, and cannot be retried before it has ended.
+      stillFailed = together(awaitsRetry(source) ? unchanged(source) : noChange, stillUnforked)
       wasFailed = true
-    } else if (wasFailed) return { reason: 'retried' }
+    } else if (wasFailed ?? wasRetried(await readableJournal(engine, source))) return { reason: 'retried' }
     // A debounced or throttled run may have a successor with newer arguments. That would not wait for a fork, so the
     // fork is refused even if the source has not ended.
     if (!fork.isForced && (await hasLaterRun(engine, source))) throw supersededSource(source)
@@ -118,6 +122,10 @@ export async function forkRun(parts: StartParts, fork: Fork, guard: WriteGuard):
 function awaitsRetry({ row }: StoredRun): boolean {
   const state = row.endedAs ?? row.state
   return isFinished(state) && state.kind !== 'done'
+}
+
+async function isBeingCancelled(engine: Engine, { key, row }: StoredRun): Promise<boolean> {
+  return !isFinished(row.endedAs ?? row.state) && (await isCancelAsked(engine, key))
 }
 
 function supersededSource({ key }: StoredRun): CardumenError {
