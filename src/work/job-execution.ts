@@ -9,6 +9,9 @@
  * reported as suspended and due at once, and its next execution deals with the timeout or the cancellation. If another
  * job is what blocks the thread, the execution is reported as lost instead, so that the step does not use up an
  * attempt.
+ *
+ * A `once` step must not run twice, so the class also tracks whether one is under way. An execution is *parked* if it
+ * stays on its thread while its run waits without an owner. `model/execution-messages.ts` describes the messages.
  */
 import { encode } from '../base/codec/codec.ts'
 import { settlesWithin } from '../kernel/sleep.ts'
@@ -163,6 +166,7 @@ export class JobExecution implements Execution, PoolRun {
     this.#tell({ kind: 'arrival', arrival })
   }
 
+  /** A run that no thread has taken yet ends here. Otherwise the thread is told, and must confirm that in time. */
   cancel(reason: CancelReason): void {
     if (this.#isCancelled || this.#isEnded) return
     this.#isCancelled = true
@@ -206,6 +210,10 @@ export class JobExecution implements Execution, PoolRun {
     else this.#held.push(message)
   }
 
+  /**
+   * Passes on a message from the thread. `timing` and `attempting` start a watchdog timer, and `timed` and `cancelling`
+   * stop one. Any message shows that the thread is alive, and so clears the reported problem.
+   */
   onMessage(message: FromReplayer): void {
     this.reportProblem(undefined)
     switch (message.kind) {
@@ -273,6 +281,10 @@ export class JobExecution implements Execution, PoolRun {
     else this.#onceSteps?.delete(`${entry.occurrence} ${entry.name}`)
   }
 
+  /**
+   * The end for a step that has blocked its thread beyond its timeout. It records the failed attempt on the thread's
+   * behalf.
+   */
   #timedOut(timing: Timing): ExecutionEnd {
     const { step, attempt, pauseMs, timeoutMs: tookMs } = timing
     const atMs = this.#clock.wallMs()
@@ -287,6 +299,10 @@ export class JobExecution implements Execution, PoolRun {
     this.#events.onEnd(end)
   }
 
+  /**
+   * Reads the thread's reply. Code 1 means that the job was lost, and 3 that the thread has found other files than
+   * expected. A run that has suspended without confirming its cancellation is due at once, so that it cleans up.
+   */
   #endOf(reply: JobReply): ExecutionEnd {
     if (reply[0] === 1) return { kind: 'lost', failure: reply[1] }
     if (reply[0] === 3) return { kind: 'differs', found: reply[2] }
@@ -337,6 +353,7 @@ export class JobExecution implements Execution, PoolRun {
   }
 }
 
+/** A suspension that makes the run ready again immediately. */
 function dueAtOnce(entries: readonly Entry[]): ExecutionEnd {
   return { kind: 'suspended', entries, wakeAtMs: 0, messages: [], children: [] }
 }

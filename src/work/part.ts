@@ -131,6 +131,10 @@ export class WorkPart implements Part {
   #isCloseBegun = false
   #lastDeclarations: LastDeclarations | undefined
 
+  /**
+   * The services refer to each other through callbacks, since some are created later than their users. `latest` leads
+   * to the services of the current member, which changes when the process loses its membership and joins again.
+   */
   constructor(core: CorePart, machine: WorkEnvironment, neighbours: Neighbours) {
     const { member, contents, resources } = core
     const { latest } = neighbours
@@ -214,6 +218,10 @@ export class WorkPart implements Part {
     return workClient({ start: ready === undefined ? start : (...call) => ready.then(() => start(...call)) }, work)
   }
 
+  /**
+   * Makes this member a worker for the work. It first waits for queue limits that are still being stored, so that no
+   * job is claimed without them. `serving` identifies this call of `serve`.
+   */
   async serve(work: Work, options: ServeWorkOptions | undefined, serving: string): Promise<ServedWork> {
     const { durableServer, queues } = this
     const core = this.#core

@@ -19,6 +19,10 @@ import { lifecycleHooks, type Work, workKey } from './interface.ts'
 
 type Starter = Pick<DurableClient, 'start'>
 
+/**
+ * A process that knows only the work's name has no `functions`, so it accepts any function name. `lifecycleHooks` are
+ * names that NestJS calls on every provider, and must not start runs.
+ */
 export function workClient(runs: Starter, work: Work): object {
   const { name, functions, middleware } = work[workKey]
   const url = workModuleOf(name)

@@ -244,6 +244,8 @@ export function defineWork<Functions extends object, Carried = unknown>(
   const byFunction = defaultsByFunction(name, names, defaults ?? {})
   const definition: WorkDefinition = { name, functions, defaults, errors, middleware, redact, logs }
   const own = functions && { work: (): object => work }
+  // Wraps one function, and attaches what `step.call` and the replayer need: its work, its name, its defaults and its
+  // flags, such as `pinned`. In a work that is only named, the wrapper can be started but not called.
   const tagged = (functionName: string): Callable => {
     const call = (...args: unknown[]): unknown => {
       if (functions !== undefined)

@@ -4,6 +4,9 @@
  * `serveWork` checks the options and registers the work with the member, which then claims its runs from the queues.
  * The member hands each claimed run to the `WorkExecutor`. That calls the run's function on this thread, under a
  * replayer (`../replay/`), and passes the new journal entries and the end back to the member, which commits them.
+ *
+ * A *member* is this process's membership of the system, and a *replayer* gives a function the recorded results of its
+ * steps before it runs new ones. A `Job` in this file is one execution of a run, and not a run in a queue.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { evictOldest } from '../../base/bounded-map.ts'
@@ -66,9 +69,11 @@ export interface WorkParts extends Pick<Declaration, 'root'> {
   readonly serving: string
   /** The steps that were aborted, and whose bodies are still running. */
   readonly abortedSteps: Set<AbortedStep>
+  /** Called once the work is served. The signal aborts when it no longer is. */
   onServing?(closed: Signal): void
   onHookFailed(hook: string, module: string, key: string, error: unknown): void
   queueIdOf(this: void, path: string): Promise<string>
+  /** These two keep the stored limits of the work's queues in line with the current release (`../queues/client.ts`). */
   readonly reviewLimits: LocalWork['reviewLimits']
   readonly awaitsReview: LocalWork['awaitsReview']
 }
@@ -78,6 +83,11 @@ const hints: ReadonlyMap<string, string> = new Map([
   ['taskQueue', 'Use { queues: [name] }.'],
 ])
 
+/**
+ * Checks the options, describes the work as a `LocalWork`, and registers that with the member. The description has the
+ * work's version, its slots (one for each run that may execute at once), a *reserve* for prefetched jobs if
+ * `claimAhead` is set, and its *declaration*, the defaults and limits that are stored for other processes.
+ */
 export async function serveWork(parts: WorkParts, work: Work, options: ServeWorkOptions = {}): Promise<ServedWork> {
   const { worker } = parts
   const { name, functions, middleware } = work[workKey]
@@ -206,9 +216,11 @@ interface Job {
   readonly execution: JobExecution
   readonly running: RunningJob
   replayer: Executing | undefined
+  /** The job has been submitted, and has neither begun nor been removed. */
   isWaiting: boolean
   /** Removes the job from the executor's set of jobs. Undefined once it has been called. */
   leave: (() => void) | undefined
+  /** Called when the middleware has reached the function. */
   readonly onEntered: (() => void) | undefined
 }
 
@@ -222,7 +234,9 @@ export class WorkExecutor {
   readonly digest: string
   readonly #parts: WorkParts
   readonly #work: Work & Readonly<Record<string, unknown>>
+  /** The work's options `redact` and `logs`. */
   readonly #secrecy: Secrecy
+  /** The functions of waiting runs that stay in memory, which saves replaying them. */
   readonly #warmRuns = new WarmRuns<Replayer>()
   readonly #jobs = new GarbageFreeSet<Job>()
   readonly #submitted: Job[] = []
@@ -297,6 +311,10 @@ export class WorkExecutor {
     for (const job of this.#submitted.splice(0)) this.#begin(job)
   }
 
+  /**
+   * Calls the job's function on this thread, through the work's middleware if it has one. The answer has the form of a
+   * thread's reply: `[0, end]` if the execution has ended, and `[1, failure]` if it could not take place.
+   */
   #begin(job: Job): void {
     if (!job.isWaiting) return
     job.isWaiting = false
@@ -337,6 +355,7 @@ export class WorkExecutor {
     runAsJob(job.running, span === undefined ? start : () => span.run(start))
   }
 
+  /** Lists a body that keeps running after its abort, until the returned function is called. */
   #onOutliving(step: AbortedStep): () => void {
     const { abortedSteps } = this.#parts
     evictOldest(abortedSteps.add(step), abortedStepsMax)

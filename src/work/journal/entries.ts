@@ -24,6 +24,7 @@ export function identityOf(id: string): StepIdentity {
   return { type: type as StepIdentity['type'], name: words.join(' '), occurrence: Number(occurrence) }
 }
 
+/** Whether the step may change anything outside of the run. A sleep and the wait for a message do not. */
 export function hasEffect({ type }: Pick<StepIdentity, 'type'>): boolean {
   return type !== 'sleep' && type !== 'receive'
 }

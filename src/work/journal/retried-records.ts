@@ -8,6 +8,10 @@
  *
  * A step that had succeeded and must run again needs a new idempotency key, or an outside service would take it for a
  * duplicate. `KeyEvents` reports those steps.
+ *
+ * An *undo* is a callback that reverses a step, and its entries name that step in `undoes`. An entry `threw` names a
+ * step whose error has failed the run. `isRequested` marks what an operator has run after the end. `skipsUnasked` is
+ * present only in a retry that was asked for, and not in an automatic attempt.
  */
 import type { Entry, StepIdentity, UndoNote } from '../model/journal.ts'
 import { cancellationId, type EntryWith, idOf, isOfFunction } from './entries.ts'
@@ -93,7 +97,11 @@ interface KeyEvents {
   onCall(id: string, step: StepIdentity): void
 }
 
-/** Leaves out the failures and cancellations that have been retried. */
+/**
+ * Leaves out the failures and cancellations that have been retried. It collects records until it meets a `retried`, and
+ * then applies that retry to them. The notes before a retry say what it covers. A `voided` step must run again, for
+ * example because it followed an undone one, and a `renewed` step also needs a new key although it has no result.
+ */
 export function recordsInForce(journal: readonly Entry[], events?: KeyEvents): Recorded[] {
   let records: Recorded[] = []
   let thrownIds: string[] = []
@@ -137,6 +145,10 @@ function replaceFailure(records: Recorded[], id: string, value: Uint8Array): boo
   return true
 }
 
+/**
+ * Applies a note that changes earlier records. `delivered` gives a cancelled branch the result that it was denied
+ * (`abort` is the error that it got instead). `waived` and `passed` mean that this run will not run the step's undo.
+ */
 function afterNote(records: Recorded[], id: string, note: UndoNote): Recorded[] {
   if (note === 'delivered')
     return records.map((record) => {
@@ -148,6 +160,11 @@ function afterNote(records: Recorded[], id: string, note: UndoNote): Recorded[] 
   return records.filter(({ entry }) => entry.kind !== 'attempt' || entry.undoes !== id)
 }
 
+/**
+ * The records that are left after one retry. It drops those of the failed, the cancelled, the undone and the voided
+ * steps. A step that had succeeded but threw an error anyway keeps its result, unless it is undone or voided. Steps
+ * that were asked for after the failure become optional, since the function may now take another path.
+ */
 function afterRetry(
   records: readonly Recorded[],
   retriedIds: ReadonlySet<string>,

@@ -94,6 +94,11 @@ export class UndoLedger<Value = Uint8Array> {
     return this.#undoing.has(id) && this.#open.get(id)?.isDue === true
   }
 
+  /**
+   * Applies one journal entry. The outcome of an undo (an entry with `undoes`) closes that undo, or keeps it open with
+   * its error. The outcome of an ordinary step opens an undo if the step has succeeded with one, or may have taken
+   * effect without a result (`isInDoubt`). Otherwise nothing is left to undo.
+   */
   add(entry: EntryWith<Value>): void {
     if (entry.kind === 'retried') return this.#onRetried()
     if (this.skips.add(entry)) return
@@ -107,6 +112,7 @@ export class UndoLedger<Value = Uint8Array> {
     if (entry.undoes === undefined) this.skipped.delete(id)
     if (entry.kind === 'done') this.doubtful.delete(id)
     if (entry.undoes !== undefined) {
+      // The step's body may still take effect after this undo, so only an operator's undo settles it.
       if (entry.kind === 'done' && this.overdue.has(id) && entry.isRequested !== true) return
       if (entry.kind === 'done') return this.#close(id)
       if (!this.#open.has(id)) this.#set(id, 'open')
@@ -128,6 +134,10 @@ export class UndoLedger<Value = Uint8Array> {
     for (const [id, { step, reason }] of this.#open) this.#open.set(id, { id, step, reason })
   }
 
+  /**
+   * Applies a *note*, an entry that only does bookkeeping. `UndoNote` in `../model/journal.ts` explains each kind. The
+   * kinds that change nothing here concern retries and skipped steps.
+   */
   #onNote(id: string, note: UndoNote): void {
     const undo = this.#open.get(id)
     switch (note) {
@@ -173,6 +183,7 @@ export class UndoLedger<Value = Uint8Array> {
     }
   }
 
+  /** Deletes first, so that the undo moves to the end of the order. */
   #set(id: string, reason: OpenUndo['reason']): void {
     if (reason !== 'unknown') this.overdue.delete(id)
     this.#open.delete(id)

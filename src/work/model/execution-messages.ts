@@ -32,6 +32,17 @@ import type { RunningBody } from '../../platform/running-job.ts'
 import type { OutputItem } from '../../platform/run-output.ts'
 import type { JobRequest } from '../../platform/workers.ts'
 
+/**
+ * From the owner to the thread:
+ *
+ * - `claimed`: the run is stored as having steps, so the first may begin. It answers `claim`.
+ * - `arrival`: a message or a child's outcome has come.
+ * - `drain`: let the running steps finish, and then suspend.
+ * - `inspect`: list the steps' callbacks that are running.
+ * - `catch up`: confirm that the messages so far have been handled.
+ * - `unpark`: the run has an owner again (see `parked`).
+ * - `time left`: how long this worker's call of `workOff` still lasts.
+ */
 export type ToReplayer =
   | { readonly kind: 'recorded' | 'drain' | 'inspect' | 'catch up' }
   | { readonly kind: 'claimed' | 'unpark'; readonly origin: RunOrigin }
@@ -50,6 +61,16 @@ export interface Timing {
   readonly pauseMs: number
 }
 
+/**
+ * From the thread to the owner:
+ *
+ * - `parked`: the run may wait without an owner, while its function stays in memory. `gone on`: it has continued.
+ * - `shielded`: a step that is not cancellable is pending beside a child.
+ * - `accepted`: the arguments, as their schemas have transformed them.
+ * - `receipt`: a `step.transaction` may store its result in this database.
+ * - `attempting`: an attempt of the whole run with a time limit begins.
+ * - `trouble`: a problem to show to operators, or the end of one.
+ */
 export type FromReplayer =
   /** `once`: the function has reached a step with that option on a shared thread. `caught up` answers `catch up`. */
   | { readonly kind: 'begun' | 'claim' | 'cancelling' | 'once' | 'gone on' | 'caught up' | 'shielded' }
@@ -86,7 +107,8 @@ const nothing: readonly never[] = []
 
 /**
  * Encodes the request for an execution. The history is a list of values without trailing `undefined`s, because encoding
- * the names of its fields would take longer than a short job does.
+ * the names of its fields would take longer than a short job does. `historyOf` reads the same positions and bits, and
+ * `RunHistory` in `journal.ts` says what each means.
  */
 export function jobRequestOf(run: ExecutionRequest, cancel: CancelReason | undefined, isShared: boolean): Uint8Array {
   const { moduleUrl, functionName, terms, traceContext, journal, inbox } = run

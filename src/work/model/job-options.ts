@@ -129,7 +129,8 @@ export function carrying<Queue>(settings: JobSettings<Queue>, value: unknown, in
 }
 
 /**
- * Checks the options, and returns their stored form.
+ * Checks the options, and returns their stored form. `invalid` builds the error for a bad option, so that it can name
+ * the step or the function.
  * @param isOpen - the function's defaults are not known yet. They may still supply the `queue` or `attempts` that other
  * options need.
  */

@@ -30,6 +30,7 @@ export type OnConflict = (typeof conflictChoices)[number]
 
 /** All that a work declares for the runs of one function. */
 export interface RunDeclaration extends RunDefaults {
+  /** Patterns that derive the key, the group or tags of a run from its arguments. */
   readonly fromArguments?: FromArguments | undefined
   /** It concerns a start and not its run, so it is not among the settings of `resolveRun`. */
   readonly onConflict?: OnConflict | undefined
@@ -106,6 +107,7 @@ export interface ResolvedRun<Queue> {
 }
 
 /**
+ * Merges the options with the defaults, adds what `fromArguments` derives, and checks the result.
  * @param defaults - `unknown` if the caller knows only the work's name. The settings then have `given`, for
  * `resolveStored`.
  * @throws CardumenError `option-invalid`, `cannot-travel`.
@@ -130,6 +132,10 @@ export function resolveRun<Queue = string>(
   return { settings: { ...settings, given: names }, retention, deadlineMs }
 }
 
+/**
+ * Fills the patterns with the call's arguments. A group that the caller gave wins, and derived tags are added to the
+ * caller's.
+ */
 function takenFromArguments(
   { group, tags = [] }: JobOptions,
   patterns: FromArguments,
@@ -170,7 +176,10 @@ export function resolveStored<Start extends StoredStart>(
   return { resolved: { ...start, ...resolved, given: undefined, place: undefined }, key }
 }
 
-/** Recovers the options that the caller gave, of those that have defaults. The caller's retention needs no recovering. */
+/**
+ * Recovers the options that the caller gave, of those that have defaults. The caller's retention needs no recovering.
+ * `given` has their names, and `place` has the group and priority of a job whose queue is not known yet.
+ */
 function optionsIn(start: StoredStart): RunOptions<string> {
   const { given = [], job, place = job, retries } = start
   const ifGiven = <Value>(name: keyof RunDefaults, value: Value): Value | undefined =>

@@ -32,14 +32,18 @@ interface Times extends Readonly<Record<Outcome, number>> {
 
 export interface Retention {
   /**
-   * The retention in effect. Until the run ends it is the longest of the
-   * three times, and then the time for the run's outcome (`writesOf`). May be Infinity.
+   * The retention in effect. Until the run ends it is the longest of the three times, and then the time for the run's
+   * outcome (`writeOf` in `../runs/state/run-transactions.ts`). May be Infinity.
    */
   readonly retentionMs: number
   /** Set only if the times differ, or have `keepsFailures`. */
   readonly retentionByOutcome?: Times | undefined
 }
 
+/**
+ * One duration applies to all outcomes, and an object gives each its own. Failures are kept until they are dealt with
+ * only if no time is stated for them.
+ */
 export function checkedRetention(given: Duration | RetentionByOutcome | undefined, invalid: Refusal): Retention {
   const checked = (option: string, value: Duration = retentionMsDefault): number =>
     checkDuration(option, millisecondsOf(option, value, invalid), invalid)
@@ -67,7 +71,11 @@ export function keepsFailures(retention: Retention): boolean {
   return times.keepsFailures ?? times.failed === retentionMsDefault
 }
 
-/** The retention of a run that has not ended. @param least - a lower bound for each outcome. */
+/**
+ * The retention of a run that has not ended, in its shortest stored form: `retentionByOutcome` is left out if
+ * `retentionMs` alone says the same.
+ * @param least - a lower bound for each outcome.
+ */
 export function retentionFor(given: Times, least: Partial<Record<Outcome, number | undefined>> = {}): Retention {
   const { keepsFailures: keeps = given.failed === retentionMsDefault, ...times } = given
   for (const outcome of outcomes) times[outcome] = Math.max(given[outcome], least[outcome] ?? 0)

@@ -19,6 +19,7 @@ export interface WorkTarget {
   readonly work?: () => object
   /** Unset if this process knows only the work's name. */
   readonly defaults?: Defaults | undefined
+  /** The work's `carry` returns the caller's context, such as a tenant, to store with a new run. */
   readonly middleware?: { readonly carry?: () => unknown } | undefined
   /** Set for a function that a client's `with` has returned. */
   readonly hasOptions?: boolean

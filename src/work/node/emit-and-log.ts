@@ -52,6 +52,7 @@ export function reportProgress(progress: unknown): void {
   ;(currentJob.current() ?? currentSource()?.output)?.report(progress)
 }
 
+/** Implements `step.log`. Between steps it is silent during a replay, since the line was printed the first time. */
 export function log(...values: readonly unknown[]): void {
   const source = currentSource()
   if (source?.output.isReplaying === true && source.body === undefined) return
@@ -113,6 +114,7 @@ function withoutCapture<Result>(work: () => Result): Result {
   }
 }
 
+/** The output of the run whose code is calling, found through the asynchronous context. Undefined outside of a run. */
 function currentSource(): Source | undefined {
   const scope = sharedByCopies[stepScopeKey]?.getStore()
   const step = typeof scope === 'object' ? scope.step : scope

@@ -119,6 +119,10 @@ function currentSignal(): Signal {
   throw outsideOfRun('step.signal was read')
 }
 
+/**
+ * Forwards a call to the current run's `step`. The context holds that function between steps, a `BodyScope` inside a
+ * body, and nothing outside of a run. The last two are errors.
+ */
 function inRun<Result>(name: string, ask: (own: Step) => Promise<Result>): Promise<Result> {
   const current = scope.getStore()
   if (typeof current === 'function') return ask(current)
@@ -149,6 +153,7 @@ function bound<Result>(
   return wrapper
 }
 
+/** Like `bound`, for a body that gets a transaction before its context. */
 function boundWithArgument<Argument, Result>(
   own: Step,
   name: string,
@@ -160,6 +165,7 @@ function boundWithArgument<Argument, Result>(
   return Object.assign(wrapper, { [bodySourceKey]: body })
 }
 
+/** Like `bound`, for the step's *undos*, the callbacks that reverse it if the run fails. */
 function withBoundUndo<Options extends TransactionUndoOption<never, never> | undefined>(
   own: Step,
   name: string,
@@ -180,6 +186,7 @@ function withBoundUndo<Options extends TransactionUndoOption<never, never> | und
   return { ...options, ...wrappers }
 }
 
+/** Like `bound`, for the body of a `step.map`, in which each item is a step with its own name. */
 function boundToItems<Item, Result>(
   own: Step,
   name: string,

@@ -21,6 +21,7 @@ import { runOf, sharedByCopies, stepScopeKey } from '../replay/step.ts'
 
 type Method = ((...args: unknown[]) => unknown) & { readonly mock?: unknown }
 
+/** One global function whose results are recorded. */
 interface Source {
   readonly holder: Record<string, unknown>
   readonly name: string
@@ -42,6 +43,7 @@ const temporalForms: Record<string, (now: Temporal.ZonedDateTime) => unknown> = 
   plainTimeISO: (now) => now.toPlainTime(),
 }
 
+/** For each `Date` class, its *stand-in*: the proxy that gives the recorded times. */
 const standIns = new WeakMap<DateConstructor, DateConstructor>()
 let sources: readonly Source[] | undefined
 let dateGetter: (() => unknown) | undefined
@@ -58,12 +60,20 @@ export function replayGlobals(): void {
   if (dateGetter === undefined || descriptor?.get !== dateGetter) wrapDate()
 }
 
+/**
+ * The readings of the calling run. Undefined outside of a run, in a step's body, and while Cardumen itself reads a
+ * global (`readOwn`).
+ */
 function currentReadings(): Readings | undefined {
   if (ownReading.isUnderWay) return undefined
   const step = sharedByCopies[stepScopeKey]?.getStore()
   return typeof step === 'function' ? runOf(step)?.readings : undefined
 }
 
+/**
+ * Lists the functions to wrap. Each replays its value from the current *stretch*, the code between two outcomes of
+ * steps.
+ */
 function allSources(): Source[] {
   const sourceOf = (holder: object, name: string, replay: Source['replay'], isDerived = false): Source => ({
     holder: holder as Source['holder'],
@@ -96,6 +106,7 @@ function instantOf({ stretch }: Readings, real: Temporal.Instant): Temporal.Inst
   return new Temporal.Instant(stretch.timeNs(real.epochNanoseconds))
 }
 
+/** Replaces the function with one that gives a durable function the recorded value, and other callers the real one. */
 function wrapMethod(source: Source): void {
   const { holder, name, replay, isDerived } = source
   // Jest's test files share Node's modules, so this may be the wrapper of an earlier one.
@@ -145,6 +156,7 @@ function standInOf(date: DateConstructor): DateConstructor {
   return standIns.getOrInsertComputed(date, newStandIn)
 }
 
+/** A proxy that replays the three ways of reading the time: `Date()`, `new Date()` and `Date.now()`. */
 function newStandIn(date: DateConstructor): DateConstructor {
   const replayed = (read: () => number): number => currentReadings()?.stretch.timeMs(readOwn(read)) ?? read()
   const currentMs = (): number => replayed(() => new date().getTime())

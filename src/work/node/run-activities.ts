@@ -56,6 +56,10 @@ function followRequest(id: number): void {
   isFollowingRequests = true
 }
 
+/**
+ * The run to tell, if the caller is a durable function between its steps. In a step's callback the context is an
+ * object.
+ */
 function currentListener(): ((activity: Activity) => void) | undefined {
   const step = sharedByCopies[stepScopeKey]?.getStore()
   if (typeof step !== 'function' || isUnobserved.getStore() === true) return undefined
@@ -75,6 +79,10 @@ function onFetch(message: unknown): void {
   currentListener()?.({ label: 'a fetch', isLasting: false, isOver: () => request.completed || request.aborted })
 }
 
+/**
+ * Describes one of Node's resources as an activity, with a test of whether it is over. An interval or a very long timer
+ * is *lasting*, and does not keep the run awake. Undefined for the kinds that are not watched.
+ */
 function activityOf(id: number, type: string, resource: Resource): Activity | undefined {
   const isOver = (): boolean => resource['_destroyed'] === true || resource.hasRef?.() !== true
   switch (type) {

@@ -9,6 +9,9 @@
  * A claimer only decides when another claim is worthwhile. A slot that becomes free is offered at once, even while a
  * claim is unanswered, so that the new claim shares a commit with the outcome that freed the slot. After a claim that
  * has left slots free, the claimer waits until the store reports new work, a timer fires, or one of its own jobs ends.
+ *
+ * `workOff` is the call with which a short-lived worker executes runs for a limited time. Runs that were too long even
+ * for a whole call have the route `lastTurnRoute`. The *table* (`RunTable`) has the runs that this worker is executing.
  */
 import { reportAs } from '../../base/background-errors.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -38,10 +41,12 @@ const obstacleRetryMs = 200
  */
 const undecidedMs = 2_000
 
+/** What this claimer may claim. It changes when workers join or leave. */
 interface Terms {
   readonly scope: WorkerScope
+  /** The scopes of all live workers, by which the store tells which jobs another worker could take. */
   readonly others: Offer['others']
-  /** The version of this member's code. Empty if it has only bundles. */
+  /** The version of this member's code. Empty if it has only *bundles*, stored copies of older versions. */
   readonly version: string
   /** Other workers claim the same runs. */
   readonly hasPeers: boolean
@@ -68,6 +73,7 @@ export class Claimer {
   #isOutOfWork = false
   /** A job has ended since the latest claim was sent. */
   #hasJobEnded = false
+  /** The queue of the last claimed run. The next claim begins after it, so that queues take turns. */
   #lastQueue = ''
   /** The queues that the latest offer has left out, because their jobs already fill their share of the `RunTable`. */
   #fullQueues: readonly string[] = []
@@ -84,6 +90,7 @@ export class Claimer {
   readonly #createdAtMs: number
   #failures = 0
   #isSearching = false
+  /** The routes of runs that this worker has had to give back. Offers leave them out for a while. */
   readonly #refusedRoutes = new Set<string>()
 
   /** @param claimSoon - asks the `QueueServer` to call `claimIfDue` soon. */
@@ -124,7 +131,11 @@ export class Claimer {
     return this.#fullQueues.length > 0 && this.#fullQueues.some((queue) => !this.#table.isFilledBy(queue))
   }
 
-  /** Returns whether it has sent a claim. */
+  /**
+   * Sends a claim if one may find a run and there is capacity for it, and returns whether it has. Without the code it
+   * tries again later, and during a shutdown it claims only awaited runs. A worker with unlimited slots has only one
+   * claim open at a time.
+   */
   claimIfDue(): boolean {
     const terms = this.#terms
     const { member, offer: code } = this.#context
@@ -162,6 +173,10 @@ export class Claimer {
     this.#rest(obstacleRetryMs)
   }
 
+  /**
+   * Builds the offer: the scope, without the queues that have filled their share of the table, and without the routes
+   * that this worker has refused or has too little time for.
+   */
   #offerOf(
     { scope: { module, queue, queues, routes }, others, version, hasPeers }: Terms,
     isUnbounded: boolean,
@@ -214,6 +229,11 @@ export class Claimer {
     }
   }
 
+  /**
+   * Decides what follows the answer to a claim. The claimer goes again at once if the claim was full, if only the runs
+   * with `lastTurnRoute` are left to try, or if something has changed meanwhile. Otherwise it waits for the store. An
+   * answer to any but the latest claim decides nothing.
+   */
   #onClaimed(offer: Offer, claimed: Claimed): void {
     const { runs, retryInMs = Infinity, isUnlimited, isExhausted } = claimed
     const last = runs.at(-1)?.facts
@@ -265,6 +285,7 @@ export class Claimer {
     this.#waits = signalSource()
   }
 
+  /** Makes no claim for this long, unless something wakes the claimer. */
   #rest(ms: number): void {
     this.#isDue = false
     this.#hasJobEnded = false

@@ -7,6 +7,9 @@
  * a worker claims jobs. So everything here works on the engine alone, and needs no live worker.
  *
  * To *declare* a queue is to store the limits that the program has given for it.
+ *
+ * The *engine* is the shared database, and a *member* is this process's membership of the system. A queue is a
+ * *resource*, an object that has an id, a path in the system's directory, and access rights.
  */
 import { isUnexpected } from '../../base/background-errors.ts'
 import { CardumenError, invalidOption, isCardumenError, recoverWith } from '../../base/cardumen-error.ts'
@@ -85,6 +88,7 @@ import { EndingReader } from './ending-reader.ts'
 import { type Ask, askedPages, Removal } from './job-removal.ts'
 import { queueCountsOf, registryPrefix, unfinishedStates } from './rows.ts'
 
+// The three uses of a queue, each with the right that it needs: adding jobs, changing the queue, and reading it.
 const enqueue = { rights: rights.create, operation: 'enqueue' }
 const steer = { rights: rights.modify, operation: 'steer' }
 const observe = { rights: rights.read, operation: 'observe' }
@@ -98,6 +102,11 @@ const timeMsMax = 8.64e15
 
 export type ListedQueue = Pick<Resource, 'id' | 'path'>
 
+/**
+ * The services of this member that queues use. `runs.committed` applies *committed starts*: jobs that programs have
+ * added within their own database transactions, and that have not reached the engine yet. Such a start is *held* while
+ * it cannot take effect, for example because an earlier run with its key is still cleaning up.
+ */
 interface Parts {
   readonly member: Member
   readonly contents: Values
@@ -114,6 +123,7 @@ export interface EmptiedJob {
   readonly outcome: boolean | CardumenError
 }
 
+/** Limits that are being stored. `isStored` resolves to false if the write fails. */
 interface Declaration {
   readonly limits: NamedLimits
   readonly isStored: Promise<boolean>
@@ -124,7 +134,7 @@ interface FailedDeclaration {
   readonly error: CardumenError
 }
 
-/** Makes sure that the queue is listed. */
+/** Makes sure that the queue has a row in the registry, from which tools list the queues. */
 export async function enterQueue(engine: Engine, { id, path }: ListedQueue): Promise<void> {
   if (await isQueueEntered(engine, id)) return
   // The SQL views read the path from the end of the row.
@@ -136,6 +146,7 @@ export async function isQueueEntered(engine: Engine, id: string): Promise<boolea
   return entry !== undefined && flawOf(() => decodeRow(entry))?.code !== 'state-damaged'
 }
 
+/** How to find the queue behind a handle that `open` has returned, with or without waiting. */
 interface Opened {
   readonly find: Finder
   /** Undefined if `find` would have to wait. */
@@ -226,14 +237,18 @@ export class Queues {
     return (stored ?? (await resources.existing(path, ['queue']).catch(recoverWith(undefined, 'name-unknown'))))?.id
   }
 
-  /** See `DeclaredLimits.review`. Only `system.serve` creates a queue, so a removed one does not come back by itself. */
+  /**
+   * Brings the queue's stored limits in line with the release of the code that is now current, as after a deployment or
+   * a rollback. This is called a *review* (`DeclaredLimits.review`). Only `system.serve` creates a queue, so a removed
+   * one does not come back by itself.
+   */
   async reviewLimits(path: string, review: LimitsReview): Promise<boolean> {
     const isServing = review.occasion === 'current-serves' || review.occasion === 'older-serves'
     const id = await (isServing ? this.servedIdOf(path, steer) : this.existingIdOf(path))
     return id !== undefined && (await this.#limits.review(id, review))
   }
 
-  /** See `LocalWork.awaitsReview`. */
+  /** Whether a worker has yet to review the queue's limits. See `LocalWork.awaitsReview`. */
   async awaitsReview(path: string, reviewer: Reviewer, among: readonly string[] | undefined): Promise<boolean> {
     const id = await this.existingIdOf(path)
     return id !== undefined && among?.includes(id) !== false && (await this.#limits.awaitsReview(id, reviewer))
@@ -302,6 +317,7 @@ export class Queues {
     return stored
   }
 
+  /** Like `#find`, but also waits for limits that are being stored, so that no job is added ahead of them. */
   async #findDeclared(target: ResourceTarget, use: ResourceUse, options: RunCallOptions): Promise<Resource> {
     const declaration = this.#declaring.get(target)
     const resource = await this.#find(target, use, options)
@@ -309,6 +325,7 @@ export class Queues {
     return resource
   }
 
+  /** Resolves a path or a capability to its queue, which it creates if need be, and checks the right for `use`. */
   async #find(
     target: ResourceTarget,
     use: ResourceUse,
@@ -324,6 +341,10 @@ export class Queues {
     return resource
   }
 
+  /**
+   * Stores limits in the background, after any earlier declaration of the same queue, so that the last one wins. A call
+   * with the limits that are already being stored shares that write. A failure resolves to false.
+   */
   #declareInOrder(target: ResourceTarget, limits: NamedLimits): Promise<boolean> {
     const earlier = this.#declaring.get(target)
     if (earlier !== undefined && isSameLimits(earlier.limits, limits)) return earlier.isStored
@@ -349,6 +370,7 @@ export class Queues {
     return isStored
   }
 
+  /** Stores the limits, together with any that failed earlier. If that fails, they are kept for the next try. */
   async #declare(target: ResourceTarget, named: NamedLimits, options: RunCallOptions): Promise<void> {
     const limits = { ...this.#failed.get(target)?.limits, ...named }
     try {
@@ -364,8 +386,10 @@ export class Queues {
   }
 }
 
+/** Looks up the queue of a handle, and checks that this process has the right for that use. */
 type Finder = (use: ResourceUse, options: RunCallOptions) => Promise<ListedQueue>
 
+/** The `Queue` handle. Each method looks the queue up with the right that it needs, and then asks the engine. */
 class QueueClient implements Queue {
   readonly #parts: () => Parts
   readonly #find: Finder
@@ -388,6 +412,8 @@ class QueueClient implements Queue {
       untilMs ??= endOfPause(given, member.clock.wallMs())
       if (untilMs <= member.clock.wallMs()) return
       await this.#change(id, { kind: 'pause', untilMs: Math.ceil(untilMs) }, guard)
+      // A worker may have claimed a job just before the pause, so wait until every such job is certain to see it. If
+      // that times out, the error quotes `obstacle`.
       guard.obstacle = 'The pause is stored, but a worker has not confirmed it: see "cardumen status".'
       await untilClaimsSettled(member, id, guard.signal)
     })
@@ -406,6 +432,7 @@ class QueueClient implements Queue {
     const { id, ask } = await this.#open(steer, options)
     await ask(async (guard) => {
       await this.#change(id, { kind: 'limit-group', group, limits }, guard)
+      // Workers give back the jobs that they have prefetched, since those were claimed without the new limits.
       await recallQueue(this.#parts().member, id, guard.signal)
     })
   }
@@ -458,6 +485,11 @@ class QueueClient implements Queue {
     return count
   }
 
+  /**
+   * Cancels the queue's jobs, and yields them page by page. It works in two rounds because of held starts (see
+   * `Parts`). Cancelling the existing jobs may free the keys that those wait for, and the jobs that they then create
+   * are cancelled in the second round.
+   */
   async *emptying(options: QueueEmptyOptions): AsyncGenerator<readonly EmptiedJob[]> {
     checkOptionNames('empty', options, ['all', 'signal', 'timeoutMs'])
     const { all = false, ...wait } = options
@@ -472,6 +504,10 @@ class QueueClient implements Queue {
     yield* this.#cancelJobs(queue, all, wait, (key) => keys.has(key))
   }
 
+  /**
+   * Cancels the jobs that `isMeant` selects. The first pass takes those that wait in the queue, in bulk. With `all`, a
+   * second pass cancels every other unfinished job by itself, since it may have to clean up.
+   */
   async *#cancelJobs(
     { id, ask }: { readonly id: string; readonly ask: Ask },
     all: boolean,
@@ -503,6 +539,7 @@ class QueueClient implements Queue {
       for await (const page of chunksFrom(typeof held === 'string' ? [held] : held, keysPerPage)) {
         const parts = this.#parts()
         const named = [...new Set(page.map((key) => parts.runs.get(key).key))]
+        // As in `emptying`, the jobs of held starts are removed in a second round, once they exist.
         const held = await parts.runs.committed.apply(options, named)
         count += await new Removal(parts, id, ask).remove(named)
         const heldHere = held.filter((start) => mayJoinQueue(start, id))
@@ -539,6 +576,7 @@ class QueueClient implements Queue {
       yield Object.assign(this.#parts().runs.get(key), { state, endedAtMs: atMs })
   }
 
+  /** Finds the queue. The returned `ask` sends a request about it under the caller's signal and time limit. */
   async #open(use: ResourceUse, { signal, timeoutMs }: RunCallOptions): Promise<ListedQueue & { readonly ask: Ask }> {
     const wait = { signal, timeoutMs }
     const queue = await this.#find(use, wait)
@@ -596,6 +634,10 @@ async function countJobs(engine: Engine, queue: string): Promise<QueueCounts & P
   return await countsWithOwner(engine, queue, await withHeldRuns(engine, found))
 }
 
+/**
+ * Adds to the counts one worker to show as the queue's `owner`, preferably one that has claimed a job of it. The state
+ * `held` here means that a worker has prefetched the job, and has not begun it.
+ */
 export async function countsWithOwner(
   engine: Engine,
   queue: string,

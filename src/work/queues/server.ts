@@ -68,6 +68,10 @@ export class QueueServer {
     return Math.min(...this.#inTurn.map((claimer) => claimer.retryAtMs))
   }
 
+  /**
+   * Computes the scopes again, and gives each its claimer. A module gets none while its queues may still have the
+   * limits of a release that has left (`mayClaim`). A claimer whose scope is gone is switched off.
+   */
   #onWorkersChanged(): void {
     const { member, workers, offer } = this.#context
     const own = this.#isClosed ? undefined : workers.known(member.address)

@@ -8,6 +8,13 @@
  *
  * The replayer calls these functions, runs the undos, and reports the end to the run's owner. `run-ends.ts` has the
  * messages.
+ *
+ * The judge answers with an *objection*, a reason why keeping the recorded steps may be unsafe, or with none. The
+ * *ruling* says whether that objection forbids an automatic attempt, or a user's retry without `force`. The *verdict*
+ * is the objection in the form that is stored with the run's end.
+ *
+ * A *rehearsal* is a trial replay that executes no step. It uses these functions too, and `thread.standIns`, which
+ * supplies its invented results, is set only then.
  */
 import type { CardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
@@ -52,18 +59,29 @@ export interface Situation {
   }
   readonly call: FunctionCall
   readonly writer: JournalWriter
+  /**
+   * The records that the journal had when the execution began. `unasked` is one that the function has not asked for.
+   */
   readonly recorded: RecordedSteps
   readonly errors: StepErrors
+  /** Starts rehearsals. Undefined if none was expected, or if this execution lacks the whole journal. */
   readonly rehearsals: Rehearsals | undefined
   readonly cancelReason: CancelReason | undefined
+  /** The time limit of the attempt, if it has passed. */
   readonly exceeded: AttemptLimit | undefined
+  /** Set once the function has got its cancellation. It tracks the steps that follow. */
   readonly cleanup: Cleanup | undefined
+  /** Set if this execution only runs undos that an operator has asked for. */
   readonly requested: RequestedUndos | undefined
   /** The execution has added no record. */
   readonly isOnlyReplayed: boolean
 }
 
-/** Undefined means that an undo or a rehearsal is in progress. When that ends, the replayer asks again. */
+/**
+ * The end of the execution, or a time until which the run is suspended. The end `again` asks for a new execution, which
+ * replays the whole journal. Undefined means that an undo or a rehearsal is in progress. When that ends, the replayer
+ * asks again.
+ */
 export type Decision = ReplayEnd | { readonly kind: 'wait'; readonly untilMs: number } | undefined
 
 /** Whether an earlier execution has begun to undo the failed or cancelled run, or this one has. */
@@ -85,6 +103,10 @@ export function undoNext({ call, recorded }: Situation): boolean {
   return true
 }
 
+/**
+ * Call this when the function has ended by itself. It has thrown, has called `step.continueAs`, or has returned a
+ * result. Arguments that its schemas refuse, and a result that cannot be stored, fail the run without any undo.
+ */
 export function afterReturn(situation: Situation, returned: Returned): Decision {
   const { call, recorded, writer, history } = situation
   if ('error' in returned) {
@@ -100,6 +122,17 @@ export function afterReturn(situation: Situation, returned: Returned): Decision 
   return { kind: 'done', entries: writer.takeUnsent(), value, ...(hasOpenUndos && { hasOpenUndos }) }
 }
 
+/**
+ * Decides what follows when the function has thrown. It first asks the judge, and then tells these cases apart:
+ *
+ * - The error was only replayed, and a retry in the journal already covers its step (`isRetried`). The run continues at
+ *   once and repeats that step. This happens when concurrent steps have failed together.
+ * - No attempt will follow (`isLast`). The undos run, one for each call of this function. Before the first, the run may
+ *   wait briefly for a child that still uses the steps.
+ * - An attempt would follow but repeat no step, and the run is past its deadline, or is cancelled and has postponed
+ *   itself. It ends as cancelled.
+ * - Otherwise the attempt has failed, and the run's owner decides from `mayRepeat` whether to schedule another.
+ */
 function afterThrow(situation: Situation, error: unknown): Decision {
   const { call, writer, thread, errors, cancelReason, exceeded, isOnlyReplayed } = situation
   const { key, journal, attempt = 1, attempts = 1, isFailureFinal = false } = situation.history
@@ -110,6 +143,8 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   const facts = failureIn(situation, step)
   if (facts === 'needs replay') return { kind: 'again', entries: writer.takeUnsent() }
   if (facts === undefined) return undefined
+  // `next` says which steps another attempt would repeat, and `from` is how many steps were asked for before the
+  // failure. `afterUndos` says whether it may keep the steps before that, given the undos that have run.
   const next = judgeFailure(facts)
   const afterUndos = judgeUndos(dependenciesIn(situation, call.isLeft), next.from)
   const objection = afterUndos.objection ?? next.objection
@@ -137,6 +172,7 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   const mustEnd = failure.isPostponed === true ? cancelReason !== undefined : cancelReason === 'timed-out'
   if (wouldOnlyReplay && mustEnd) return cancelledEndOf(situation)
   if (isLast) call.noteOwed(false)
+  // `lacksUndo`: this code lacks an undo that the journal calls for. `owesUndos`: it has undos that have not run.
   const lacksUndo = isLast && missingUndosOf(situation).length > 0
   const owesUndos = call.undos?.latest !== undefined
   thread.onThrown?.({
@@ -155,7 +191,11 @@ function afterThrow(situation: Situation, error: unknown): Decision {
   }
 }
 
-/** Collects what the judge needs. Undefined while a rehearsal finds out which steps depend on the failed ones. */
+/**
+ * Collects what the judge needs. A step that followed a failure may be a reaction to it, as in `catch`, or may belong
+ * to a concurrent branch. Where that is in doubt, a rehearsal without the failure finds out, and this returns undefined
+ * meanwhile. Only an execution that has added no record can rehearse, so any other gets `needs replay`.
+ */
 function failureIn(situation: Situation, cause: StepIdentity | undefined): Failure | 'needs replay' | undefined {
   const { failed, askedAtReturn, areCleanupsDeclared } = situation.call
   const doubted = situation.thread.standIns === undefined ? failed.inDoubt(cause, askedAtReturn) : []
@@ -186,7 +226,12 @@ export function afterCleanup(situation: Situation, whyLeft: string | undefined):
   return stopForUndos(situation) ?? cancelledEndOf(situation, remark)
 }
 
-/** Call this when the function does not ask for the steps that the journal has recorded. */
+/**
+ * Call this when the function does not ask for the steps that the journal has recorded. A cancelled run then ends
+ * without its cleanup, unless another release may have its undos. If the code is the same as before, the function is
+ * not deterministic, and the run fails. If the code may have changed, the run is *stopped*, so that other code or an
+ * operator can continue it.
+ */
 export function afterMismatch(situation: Situation, message: string): ReplayEnd {
   const stop = stopForUndos(situation, message)
   if (stop !== undefined) return stop
@@ -232,7 +277,11 @@ function undoneElsewhere({ history: { journal }, call }: Situation): StepIdentit
   return undefined
 }
 
-/** Undefined while a rehearsal is under way. */
+/**
+ * Decides whether a retry is safe after an operator's undos. It is not if this code has left records unasked, or lacks
+ * an undo that has begun, since it then cannot know what depends on what. Otherwise the judge decides, as for a
+ * cancellation or a failure. Undefined while a rehearsal is under way.
+ */
 function verdictAfterUndos(situation: Situation): RetryVerdict | undefined {
   const { call, errors, recorded, cleanup } = situation
   const { returned, failed } = call
@@ -258,6 +307,7 @@ function verdictAfterUndos(situation: Situation): RetryVerdict | undefined {
   return verdictOf(afterUndos.objection)
 }
 
+/** The end of a run that was cancelled or has timed out, with the verdict on a later retry. */
 export function cancelledEndOf(situation: Situation, remark?: string): ReplayEnd {
   const { call, writer, history, cleanup, cancelReason = 'cancelled', exceeded } = situation
   call.noteLeftOvers()
@@ -294,6 +344,11 @@ export function failedEndOf({ call, writer, errors }: Situation, error: Cardumen
   return { kind: 'failed', entries: writer.takeUnsent(), value: encode(errors.redaction.ofError(error)) }
 }
 
+/**
+ * Notes in the journal which steps the next attempt or retry must execute again. A step is *voided* if its record no
+ * longer counts, because it followed an undone step or was a cleanup. It is also *renewed* if it needs a new
+ * idempotency key although it has no result.
+ */
 function noteContinuation({ writer, thread }: Situation, continuation: Continuation): void {
   for (const note of ['voided', 'renewed'] as const)
     for (const step of continuation[note]) writer.note(step, note, thread.clock.wallMs())

@@ -27,6 +27,7 @@ import type { Secrecy } from './work-secrecy.ts'
 /** What a thread needs of an execution. */
 export type ThreadExecution = Pick<Replayer, 'start' | 'onMessage' | 'onStrayError' | 'close' | 'output' | 'step'>
 
+/** The `step` that a new job gets. Its first real use creates the replayer. Reports of timers and of output do not. */
 const lazyStep: ProxyHandler<() => FirstCall> = {
   get(callOf, name) {
     const call = callOf()
@@ -36,6 +37,10 @@ const lazyStep: ProxyHandler<() => FirstCall> = {
   apply: (callOf, _, args: Parameters<Step>) => callOf().step(...args),
 }
 
+/**
+ * The fast path is only for a run that has never begun a step (`isUntouched`), and that needs nothing else from the
+ * replayer: it resumes no kept function, is not cancelled, has no earlier events, and is not a failure handler.
+ */
 export function executionOf(history: RunHistory, thread: ReplayThread): ThreadExecution {
   const { isUntouched, journal, resumes, cancel, earlierEvents, isHandler } = history
   const isNew = isUntouched === true && journal.length === 0
@@ -58,6 +63,7 @@ class FirstCall implements ThreadExecution {
   #readings: Readings | undefined
   #output: OutputWriter | undefined
   #isEnded = false
+  /** Set if the function was still running when the execution was closed. It is called when the function ends. */
   #onOutlived: (() => void) | undefined
 
   constructor(history: RunHistory, thread: ReplayThread) {
@@ -122,6 +128,10 @@ class FirstCall implements ThreadExecution {
     return this.#replayer?.claimsRejection(reason) ?? false
   }
 
+  /**
+   * A *pinned* function must first tie its run to this version of the code, and a generator is refused. The replayer
+   * does both.
+   */
   start(target: DurableFunction): void {
     if (this.#replayer !== undefined || isPinned(target) || isGeneratorFunction(target))
       return this.#needReplayer().start(target)
@@ -171,6 +181,10 @@ class FirstCall implements ThreadExecution {
     else (this.#replayer.step as ActivityListener)[onActivityKey]?.(activity)
   }
 
+  /**
+   * Reports the result directly. A replayer takes over if the function has thrown, if its result needs more than plain
+   * encoding, or if it declares steps and has left a timer or request open that may still lead to one.
+   */
   #conclude(): void {
     if (this.#isEnded || this.#replayer !== undefined) return
     const returned = this.#returned as Returned
@@ -185,6 +199,7 @@ class FirstCall implements ThreadExecution {
     this.#thread.onEnd({ kind: 'done', entries: [], value })
   }
 
+  /** Creates the replayer on first use, and hands it everything that the function has done so far. */
   #needReplayer(): Replayer {
     if (this.#replayer !== undefined) return this.#replayer
     const replayer = Replayer.of(this.#history, this.#thread)

@@ -8,6 +8,11 @@
  * This file also rejects the steps of cancelled code, and keeps track of which steps have had an effect. If the run
  * fails, that decides which *undos* (the callbacks that reverse steps) must run, and whether a retry is safe. A
  * *branch* is one of the functions of a `step.all` or `step.race`, and that call is its *scope*.
+ *
+ * *Plain* means that the code uses no feature of steps for something. A *plain await* awaits anything but a step, a
+ * *plain effect* or *hold* is a write or a lock outside of a step, and a *plain cleanup* is an ordinary step in `catch`
+ * or `finally`. The *ledger* (`../journal/undo-ledger.ts`) lists the steps that may still have to be undone. An undo
+ * that should have run and has not is *owed*, and an operator can ask for it after the run has ended.
  */
 import { randomBytes } from '@noble/hashes/utils.js'
 import { CardumenError } from '../../base/cardumen-error.ts'
@@ -67,7 +72,10 @@ export interface CallThread extends KnownClasses, AwaitClocks, Secrecy {
   readonly crypto?: Pick<Crypto, 'randomBytes'>
   /** An urgent message must be sent at once, because the code that follows may block the thread. */
   send(message: FromReplayer, isUrgent: boolean): void
-  /** Set in a rehearsal, a replay that executes no step (`changed-code/rehearsal.ts`). */
+  /**
+   * Set only in a *rehearsal*, a trial replay that executes no step (`changed-code/rehearsal.ts`). It supplies invented
+   * results, the *stand-ins*, and is told what the function does with them.
+   */
   readonly standIns?: StandIns
   /** Lets a test replace what a step does. */
   intercept?(identity: StepIdentity, request: StepRequest): StepRequest
@@ -75,6 +83,7 @@ export interface CallThread extends KnownClasses, AwaitClocks, Secrecy {
   mapBodyOf?(name: string): (() => unknown) | undefined
 }
 
+/** What a call needs from its replayer. */
 export interface Caller extends LiveContext {
   thread(): CallThread
   recorded(): RecordedSteps
@@ -126,6 +135,7 @@ interface Site extends Pick<PendingStep, 'branch' | 'cleanupDepth'> {
   readonly isRepeatable?: boolean | undefined
 }
 
+/** The end of the warning about an owed undo, for each reason why the ledger lists its step. */
 const owedTexts = {
   open: 'was not undone.',
   unknown: 'may have taken effect, and was not undone.',
@@ -134,10 +144,14 @@ const owedTexts = {
 
 export class FunctionCall {
   readonly step: Step
+  /** Executes the steps that have no recorded outcome. */
   readonly live: LiveSteps
   readonly pending: PendingSteps
+  /** Detects whether the function is awaiting something other than a step, such as a timer. */
   readonly plainAwaits: PlainAwaits
+  /** Notes where in the code each step was asked for, so that changed code can be matched with the records. */
   readonly locations = new StepLocations<PendingStep>()
+  /** Notes which steps have failed, and which were asked for after those failures. */
   readonly failed = new FailedSteps()
   /** Set for a function of a work. */
   target: WorkTarget | undefined
@@ -150,6 +164,7 @@ export class FunctionCall {
   progress = 0
   /** How many steps the function had asked for when it ended. */
   askedAtReturn = Infinity
+  /** The calls of `step.all` and `step.race`. Created by the first of them. */
   scopes: Scopes | undefined
   /** Created on first use, since most runs have no undo. */
   undos: Undos | undefined
@@ -173,18 +188,23 @@ export class FunctionCall {
   hasSignal = false
   /** The function states that no plain step in `catch` or `finally` undoes an earlier one. */
   areCleanupsDeclared = false
-  /** Created when a cancellation first concerns a step. */
+  /**
+   * The steps that did not begin because their code was cancelled. Created when a cancellation first concerns a step.
+   */
   skipped: SkippedSteps | undefined
   /** Created by the first write or lock outside of a step. */
   effects: PlainEffects | undefined
+  /** Holds the cancellation of the whole run, as a `Branch` holds its own. */
   readonly #root: Cancellable = {}
   /** True if the journal has steps, or the function has `declaresSteps`. */
   #isKnownToHaveSteps: boolean
+  /** How many steps of cancelled code have been rejected (`#refuse`). */
   #refusals = 0
   #latestOutcomeAtMs = 0
   readonly #races = new RaceTracker()
   readonly #run: Step['run']
   readonly #caller: Caller
+  /** The context of the run's caller, such as a tenant, which the run passes on to its children. */
   readonly #carried: Uint8Array | undefined
   #hasCausedRejection = false
   #onOutlived: (() => void) | undefined
@@ -271,7 +291,10 @@ export class FunctionCall {
     this.#caller.onChange()
   }
 
-  /** @throws CardumenError `not-durable` if the run has steps. */
+  /**
+   * Called when the function writes through Cardumen outside of a step, which every replay would repeat.
+   * @throws CardumenError `not-durable` if the run has steps.
+   */
   onWrite(name: string): void {
     if (this.askedCount === 0 && !this.#isKnownToHaveSteps) return (this.effects ??= new PlainEffects()).addWrite(name)
     const refusal = refusalOfWrite(name)
@@ -281,7 +304,10 @@ export class FunctionCall {
     throw refusal
   }
 
-  /** @throws CardumenError `not-durable` if a step is pending. */
+  /**
+   * Called when the function takes a lock outside of a step.
+   * @throws CardumenError `not-durable` if a step is pending.
+   */
   onHold(hold: PlainHold): void {
     const [step] = this.pending.values()
     if (step === undefined) return (this.effects ??= new PlainEffects()).addHold(hold)
@@ -454,6 +480,16 @@ export class FunctionCall {
     return around.filter(({ cancellation }) => cancellation !== undefined)
   }
 
+  /**
+   * Handles every call of a step. The step normally becomes pending, with these exceptions:
+   *
+   * - The function has been abandoned. The promise never settles, so that none of its code runs on.
+   * - The code is cancelled, and the step is not in `step.cleanup`. It is rejected with the cancellation, unless an
+   *   operator has run it since. A run that began under older rules (`hasPlainCleanups`) may clean up with any step, so
+   *   it is rejected only to tell a branch that has not yet seen its cancellation.
+   * - The branch's scope has already settled, or the branch asks again for a step that was cancelled. The promise never
+   *   settles.
+   */
   #ask(name: string, asked: StepRequest, site: Site): Promise<unknown> {
     if (this.isLeft) return never()
     this.effects?.checkStep(name)
@@ -471,6 +507,7 @@ export class FunctionCall {
     if (!isCleanup && this.scopes?.admits(site.branch, name) === false) return never()
     const { step, promise } = this.#add(name, request, site)
     if (this.returned === undefined) this.failed.onAsked()
+    // A branch that goes on after a withheld result has reacted to its cancellation (see `awaitsWithheld`).
     for (const each of site.branch?.lineage ?? []) if (each.withheld !== undefined) each.hasReacted = true
     this.undos?.onAsked(step, step.isRepeatable)
     this.askedCount++
@@ -616,6 +653,10 @@ export class FunctionCall {
     this.live.waiting.clear()
   }
 
+  /**
+   * Creates the pending step and its promise, and tells the replayer. A step is identified by its type, its name and
+   * its *occurrence*, the number of earlier steps with that name.
+   */
   #add(
     name: string,
     request: StepRequest,
@@ -625,7 +666,9 @@ export class FunctionCall {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const position = { type: request.type, name, occurrence }
     const id = idOf(position)
+    // `sharer` is an earlier pending step that awaits the same child.
     const sharer = 'key' in request ? this.#useKey(request.key, request, id) : undefined
+    // `repeats` counts the new idempotency keys that retries have given the step.
     const repeats = this.#caller.recorded().repeatsOf(id, request)
     const identity = repeats === undefined ? position : { ...position, repeats }
     const step: PendingStep = {
@@ -702,6 +745,10 @@ export class FunctionCall {
     return undefined
   }
 
+  /**
+   * Gives the function the outcome of a step: a result, the run's cancellation, or the step's own error. A step is
+   * *passed over* if new code has added it to a run that is being cancelled. It does not run, and gets a placeholder.
+   */
   settle(step: PendingStep, outcome: Outcome): void {
     this.pending.onDelivered(step, outcome, this.askedCount)
     this.locations.after = step.id
@@ -745,7 +792,11 @@ export class FunctionCall {
     return identity.type === 'call' ? decodeCopy(value) : this.live.values.resultOf(value, onIncomplete)
   }
 
-  /** Notes what the undos and another attempt must know of an outcome. */
+  /**
+   * Notes what the undos and another attempt must know of an outcome: whether the step has had an effect, and whether
+   * it has failed. For a cancelled step, it also notes whether the code gets the cancellation (`wasTold`) or a result
+   * that came anyway (`hasLateSuccess`). In the second case, the code does not know yet that it is cancelled.
+   */
   #note(step: PendingStep, outcome: Outcome): void {
     const hasResult = outcome.kind === 'done'
     const isAfterReturn = this.returned !== undefined
@@ -775,7 +826,12 @@ export class FunctionCall {
     })
   }
 
-  /** @param outcome - undefined if the step will get none. */
+  /**
+   * Notes two things about a step. First, if it has had an effect, whether that *stays*, because no undo takes it back
+   * and no retry repeats it. Second, if it has an undo or is in the ledger, which callback would reverse it: `undo` if
+   * there is a result, and `undoUnknown` if there is none.
+   * @param outcome - undefined if the step will get none.
+   */
   #noteEffect(step: PendingStep, outcome: Outcome | undefined): void {
     const { id, request, identity, number, location } = step
     const { writer } = this.#caller
@@ -824,7 +880,11 @@ export class FunctionCall {
     return [...this.pending.values()].some(hasUndo) ? 'undoable' : undefined
   }
 
-  /** Returns the steps that are rejected at once. */
+  /**
+   * Cancels the whole run, and returns the steps that are rejected at once. The bodies that `awaits` selects (all, or
+   * those with an undo) are only aborted. Their steps stay pending, since such a body may still succeed and need
+   * undoing.
+   */
   cancel(error: Error, awaits: AwaitedBodies | undefined, children: readonly string[]): readonly PendingStep[] {
     const steps = [...this.pending.values()]
     const isAwaited = (step: PendingStep): boolean =>

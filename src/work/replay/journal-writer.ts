@@ -7,6 +7,8 @@
  *
  * Some facts get no entry of their own, such as the times that the function has read and the answers of `step.patched`.
  * The writer adds them to the next entry, which saves commits.
+ *
+ * An *undo* is a callback that reverses a step, and a *note* is an entry that only does bookkeeping about those.
  */
 import type { Entry, Patch, StepIdentity, UndoNote } from '../model/journal.ts'
 import type { FromReplayer } from '../model/execution-messages.ts'
@@ -33,7 +35,10 @@ export class JournalWriter {
    * them.
    */
   barrier = 0
-  /** The whole journal, for rehearsals. The replayer unsets it when the journal gets too large. */
+  /**
+   * The whole journal, for *rehearsals*, trial replays that execute no step. The replayer unsets it when the journal
+   * gets too large.
+   */
   kept: Entry[] | undefined = []
   /** An estimate of the memory that the entries take. */
   sizeBytes = 0
@@ -41,7 +46,10 @@ export class JournalWriter {
   patches: readonly Patch[] | undefined
   /** How far the function has got. While this is set, it is added to each entry. */
   reached: number | undefined
-  /** The ids of the steps that have discarded a result, and those of them to add to the next entry. */
+  /**
+   * The ids of the steps that have discarded a result because several of their attempts returned, and those of them to
+   * add to the next entry.
+   */
   discarded: Set<string> | undefined
   #newlyDiscarded: readonly string[] | undefined
   /** Likewise, the steps with an undo that have succeeded while another attempt still ran. */
@@ -90,6 +98,7 @@ export class JournalWriter {
     return { ...entry, readings }
   }
 
+  /** Adds an entry, together with all the facts that are waiting for one. */
   append(given: Entry): void {
     const entry = given.kind === 'threw' ? given : this.#withReadings(given)
     const placed = this.reached === undefined ? entry : { ...entry, reached: this.reached }

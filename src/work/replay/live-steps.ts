@@ -9,6 +9,11 @@
  *
  * JavaScript cannot stop a body that is aborted. So such a body gets a *grace period* of `graceMs` to end, during which
  * its step's outcome is held back and a late result still counts.
+ *
+ * An *undo* is a callback that reverses a step if the run fails. The *ledger* (`../journal/undo-ledger.ts`) lists the
+ * steps that may need theirs, and is fed by *notes*, journal entries that the function never sees. A step is *in doubt*
+ * if it has given no result but may have had its effect. Its `location` has what is stored with its entries besides the
+ * outcome, such as `hasUndo`, or `undoes` if it is itself an undo.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { decodeCopy, encode } from '../../base/codec/codec.ts'
@@ -62,6 +67,7 @@ export interface PendingStep extends Located {
   readonly id: string
   /** How many steps the function had asked for before. */
   readonly number: number
+  /** How the function has combined the step with others, as in a `Promise.race` (`waiting/races.ts`). */
   readonly tracked: TrackedStep
   readonly branch: Branch | undefined
   /**
@@ -143,6 +149,7 @@ const reasonCharactersMax = 500
 export type Message = Extract<Arrival, { kind: 'message' }>
 export type Outcome = Extract<StepEntry, { kind: 'done' | 'failed' }>
 
+/** One attempt of a body, or the check of one message against its schema, while it is under way. */
 interface Activity {
   readonly step: PendingStep
   readonly context: LiveContext
@@ -232,7 +239,11 @@ export class LiveSteps {
   readonly waiting = new Set<PendingStep>()
   readonly running = new Map<PendingStep, Activity>()
   readonly ended = new Map<PendingStep, Outcome>()
-  /** See `plain-cleanups.ts`. */
+  /**
+   * The run began under older rules, in which an ordinary step in `catch` or `finally` may clean up after a
+   * cancellation. Cancelled code must then get an error even from a step that has succeeded
+   * (`cancellation/plain-cleanups.ts`).
+   */
   hasPlainCleanups: boolean
   readonly values: RunValues
   /** Aborted bodies that still run, each with the timer that ends its grace period. Their steps wait until then. */
@@ -250,6 +261,7 @@ export class LiveSteps {
   #cancelledChildren: readonly string[] = []
   #stoppingChildren: readonly string[] = []
   readonly #valueBytesMax: number
+  /** The children that were started before the run's latest retry. */
   readonly #retriedCalls: RetriedCalls | undefined
 
   constructor({ key, valueBytesMax, generation, journal, hasPlainCleanups }: RunHistory, context: LiveContext) {
@@ -463,12 +475,15 @@ export class LiveSteps {
     if (this.#interrupt(activity, cancellation.error)) this.#fail(step, cancellation.error)
   }
 
-  /** See `passed-over.ts`. A retry drops the record, and executes the step. */
+  /**
+   * Ends a step that newer code has added to a run that is being cancelled, without running it. The function gets a
+   * placeholder (`cancellation/passed-over.ts`). A retry drops the record, and executes the step.
+   */
   passOver(step: PendingStep): void {
     this.#fail(step, passedOverError(step.identity), { isCancelled: true, isPassedOver: true })
   }
 
-  /** Ends the step without executing it, for a rehearsal. */
+  /** Ends the step without executing it, for a *rehearsal*, a trial replay that has no effects. */
   skip(step: PendingStep): void {
     this.#end(step, 'done', encode(undefined))
   }
@@ -560,6 +575,13 @@ export class LiveSteps {
     }
   }
 
+  /**
+   * Starts the next attempt of a body, unless one of these applies:
+   *
+   * - An earlier execution began this `once` step, so it must not run again, and fails.
+   * - Its attempts are used up, or the pause before the next is not over.
+   * - Entries that it depends on are not durable yet. A later turn calls this again.
+   */
   #advanceBody(step: PendingStep, request: BodyRequest, nowMs: number): void {
     const { latest } = step
     if (latest?.kind === 'began' && step.isInherited) {
@@ -575,6 +597,8 @@ export class LiveSteps {
     this.#announce(step, nowMs)
     if (request.once) this.#begin(step, nowMs, Infinity)
     const { writer } = this.#context
+    // The body may rely on an answer of `step.patched`, or on a time or random value that the function has read. Those
+    // are stored only as part of an entry, so an empty one (attempt 0) is written first.
     const mayRelyOnPatch = writer.patches?.some((patch) => patch.isOn || 'nowMs' in patch) === true
     if (step.latest === undefined && (mayRelyOnPatch || writer.hasReadings))
       this.#record(step, { kind: 'attempt', atMs: nowMs, attempt: 0, untilMs: 0, value: encode(undefined) })
@@ -582,6 +606,11 @@ export class LiveSteps {
       void this.#attempt(step, request, failures + 1)
   }
 
+  /**
+   * Runs the body once, under its time limit. A result is the step's outcome, unless the attempt was aborted meanwhile,
+   * in which case it is a late result. An error fails the attempt, and may leave the step in doubt. An attempt that has
+   * been aborted or replaced reports no failure of its own.
+   */
   async #attempt(step: PendingStep, request: BodyRequest, attempt: number): Promise<void> {
     const activity = this.#start(step)
     const { body, timeoutMs } = request
@@ -628,6 +657,7 @@ export class LiveSteps {
     this.#forget(activity)
   }
 
+  /** After an abort, several attempts may return. This compares their results, to warn if one has to be discarded. */
   #compareResult(activity: Activity, result: unknown, isAwaited: boolean): void {
     const { step, hasReturned } = activity
     if (step.results === undefined || step.isRepeatable) return
@@ -644,7 +674,10 @@ export class LiveSteps {
     return hasReadSignal === true && this.hasPlainCleanups && !hasUndo(step)
   }
 
-  /** Handles a body that returns after it was aborted. */
+  /**
+   * Handles a body that returns after it was aborted. Its result counts unless the step has succeeded already, or the
+   * body may have given up its work. If another attempt is running, the result is kept in case that one fails.
+   */
   #onLateResult(activity: Activity, result: unknown, details: Details): void {
     const { step, hasStrayError } = activity
     const earlier = this.ended.get(step)
@@ -685,6 +718,10 @@ export class LiveSteps {
     this.#context.onChange()
   }
 
+  /**
+   * Fails the step, or records the attempt and lets the step wait for the next. The error may forbid another attempt,
+   * choose the pause, or *postpone* the step, which does not use up an attempt.
+   */
   #onAttemptFailed(step: PendingStep, request: BodyRequest, attempt: number, error: unknown): void {
     if (step.succeedLate !== undefined) return step.succeedLate()
     const atMs = this.#context.clock.wallMs()
@@ -707,6 +744,10 @@ export class LiveSteps {
     this.waiting.add(step)
   }
 
+  /**
+   * Takes a matching message if there is one. Otherwise the step begins to wait, or fails once its time is up. A
+   * *token* is a secret with which an outside caller answers the run, and that answer arrives as a message.
+   */
   #advanceReceive(step: PendingStep, request: ReceiveRequest, nowMs: number, takesMessages: boolean): void {
     const kept = takesMessages ? this.#messageFor(request) : undefined
     // A message that was sent in time counts, however late the run continues.
@@ -783,6 +824,11 @@ export class LiveSteps {
     return input !== undefined && input.length <= this.#valueBytesMax ? input : value
   }
 
+  /**
+   * Starts a child by recording a `child` entry, with which the run's owner creates it. A `step.start` is then done. A
+   * `step.call` ends with the child's outcome once that has arrived. If the call is cancelled before that, one more
+   * entry asks the owner to cancel the child, and the step goes on waiting for it.
+   */
   #advanceChild(step: PendingStep, request: ChildRequest, atMs: number): void {
     const { type, module, functionName, settings, retention, onConflict, deadlineMs } = request
     if (request.refusal !== undefined && step.latest === undefined) return this.#fail(step, request.refusal.error)
@@ -896,6 +942,14 @@ export class LiveSteps {
     this.#end(step, 'failed', encode(this.#context.errors.recordOf(error)), details)
   }
 
+  /**
+   * Stores the step's outcome until the replayer delivers it. An outcome with `abort` is a success that is recorded as
+   * such, while the function gets that error instead. For a cancelled step there are three cases:
+   *
+   * - A body that has succeeded keeps its result. In an older run (`hasPlainCleanups`) it also gets `abort`.
+   * - A child that has succeeded keeps its result, and gets `abort`.
+   * - Anything else fails with the cancellation, and a message that it had taken is free again.
+   */
   #end(step: PendingStep, kind: Outcome['kind'], value: Uint8Array, details?: Details): void {
     this.waiting.delete(step)
     const { type, name, occurrence } = step.identity

@@ -9,6 +9,10 @@
  * A *straggler* is a step or `step.map` that is still running when its `Promise.all` rejects. It keeps running, since
  * the function may await it. Any later step might be meant to undo it, so later steps wait for it, and it is aborted if
  * it holds them up for too long. If nothing waits for it, it is only reported.
+ *
+ * A step's *body* is its callback, and its *undo* is a callback that reverses it. A *cleanup* is a step inside
+ * `step.cleanup`, and a *branch* is one function of a `step.all` or `step.race`. A step's `tracked` says how the
+ * function has combined it with others (`waiting/races.ts`), and `latest` is its last journal entry, if it has begun.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { StepIdentity } from '../model/journal.ts'
@@ -33,6 +37,7 @@ import {
 } from './waiting/races.ts'
 import { labelOf } from './step-requests.ts'
 
+/** The steps of one `Promise.all`, or steps that were cancelled together. */
 type Group = readonly { readonly identity: StepIdentity }[]
 
 /** The failure of a `Promise.all` that has left stragglers. */
@@ -199,6 +204,11 @@ export class PendingSteps extends Map<string, PendingStep> {
     return false
   }
 
+  /**
+   * Whether this step still holds back a failure in its group. Among cancelled steps, it does until it has ended. In a
+   * `Promise.all`, a body also does while its success has yet to be delivered, so that the function gets that first.
+   * After the grace period, a body that could be aborted no longer counts.
+   */
   #keepsBusy(step: PendingStep, group: Group, type: 'step' | undefined): boolean {
     if (type !== undefined && step.request.type !== type) return false
     if (pastGrace.has(group) && this.#isAbortable(step)) return false
@@ -227,6 +237,9 @@ export class PendingSteps extends Map<string, PendingStep> {
     return nextMs
   }
 
+  /**
+   * Call this when the function gets an outcome. If that rejects a `Promise.all`, its open bodies become stragglers.
+   */
   onDelivered(step: PendingStep, outcome: Outcome, askedCount: number): void {
     const { input } = step.tracked
     this.delete(step.id)
@@ -269,7 +282,7 @@ export class PendingSteps extends Map<string, PendingStep> {
 
   /**
    * Aborts overdue stragglers that hold up a step, or the end of the run or a branch. Returns the time at which the
-   * next straggler is overdue.
+   * next straggler is overdue. One that holds up nothing is left running, and is reported as `problem`.
    */
   limitStragglers(nowMs: number, hasReturned: boolean): number {
     if (this.#stragglers === undefined) return Infinity

@@ -40,6 +40,7 @@ export interface Settling {
   readonly before: Situation
 }
 
+/** What moves the phase. `abandoned` decides to give the function up, and `left` says that this has now happened. */
 export type PhaseEvent =
   | { readonly kind: 'returned' | 'threw' | 'left' }
   | { readonly kind: 'cancelled'; readonly cleanup: Cleanup }

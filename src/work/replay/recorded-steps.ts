@@ -7,6 +7,10 @@
  * next. After a change of code, or a retry, it may ask in another order. The oldest entry that it has asked for then
  * comes next. Entries of one name keep their order as far as possible, because that decides which of several concurrent
  * branches gets which record of the following step.
+ *
+ * A *record* is an entry that still counts after the run's retries (`../journal/retried-records.ts`). It is *taken*
+ * once it has been replayed, and *optional* if a replay need not ask for it. An *undo* is a callback that reverses a
+ * step.
  */
 import { areSameArguments, isSameCarriedValue } from '../../base/codec/comparable-form.ts'
 import type { Entry, StepEntry, StepIdentity } from '../model/journal.ts'
@@ -17,6 +21,7 @@ import type { ChildRequest, StepRequest } from './step-requests.ts'
 type Call = Pick<ChildRequest, 'functionName' | 'value' | 'settings'>
 
 interface NameFacts {
+  /** The name is used by several steps, as in a loop. */
   isRepeated: boolean
   /** All its steps were inserted by changed code. */
   isNew: boolean
@@ -75,6 +80,7 @@ export class RecordedSteps {
     return isOtherCall ? (repeats ?? 0) + 1 : repeats
   }
 
+  /** Whether a retry has changed the idempotency key of any step, or may yet do so. */
   get changesKeys(): boolean {
     return this.repeats.size + this.#droppedCalls.size > 0
   }
@@ -125,6 +131,7 @@ export class RecordedSteps {
     )
   }
 
+  /** Whether a name that several steps share still has entries to replay. */
   get awaitsRepeatedName(): boolean {
     this.#repeatedNames ??= [...this.#nameFacts.keys()].filter((name) => this.isRepeated(name))
     while (this.#repeatedNames.length > 0 && !this.awaitsName(this.#repeatedNames.at(-1) as string))
@@ -210,6 +217,11 @@ export class RecordedSteps {
     return next.entry
   }
 
+  /**
+   * Chooses the next record if the function has not asked for the oldest. It prefers the oldest record of a pending
+   * step that is also the first left of its name. If there is none, it takes nothing while a new step is pending, which
+   * may lead to the missing one. Failing that, it takes the oldest record of any pending step, or the cancellation.
+   */
   #outOfOrder(pending: Pending): Recorded | undefined {
     const cancellation = this.#byId?.get(cancellationId)?.at(-1)
     let oldest = cancellation

@@ -13,6 +13,7 @@ export class Turns {
   #cancelTimer: Cancel | undefined
   readonly #clock: Clock
   readonly #onTurn: () => void
+  /** Whether the next turn may begin a step's callback. If not, it is brief, and can share a turn with other runs. */
   readonly #mayBeginBody: () => boolean
 
   constructor(clock: Clock, onTurn: () => void, mayBeginBody: () => boolean) {

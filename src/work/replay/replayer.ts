@@ -20,6 +20,17 @@
  * Some questions are answered by a *rehearsal*, a second call of the function that executes no step
  * (`changed-code/rehearsal.ts`). `phase.ts` names the phases of the function, `execution-ending.ts` decides what
  * follows its end, and `waiting/residency.ts` decides whether a waiting run stays on its thread.
+ *
+ * Other terms that the code below uses:
+ *
+ * - The *owner* is the worker that has claimed the run. A record is *unasked* until the function asks for its step.
+ * - An *undo* is a callback that reverses a step, and the *ledger* lists the steps that may still need theirs.
+ * - A *plain await* is an `await` of anything but a step.
+ * - A *straggler* is a step that is still running when its `Promise.all` has rejected.
+ * - A *suspended* run ends its execution while it waits, although the thread may keep the function in memory (*warm*).
+ *   A *parked* run gives up its slot, but keeps its execution. To *drain* is to let the running bodies finish, and then
+ *   suspend.
+ * - `thread.standIns` supplies the invented results of a rehearsal, and is set only in one.
  */
 import { CardumenError } from '../../base/cardumen-error.ts'
 import type { Redaction } from '../../base/redaction.ts'
@@ -133,12 +144,14 @@ export class Replayer {
   readonly #pending: PendingSteps
   readonly #turns: Turns
   readonly #residency: Residency
-  /** Set if there are records. */
+  /** Checks that each record goes to the step that wrote it, even if the code has changed. Set if there are records. */
   #match: RecordMatch | undefined
   #rehearsals: Rehearsals | undefined
   /** Set once the function has been called. */
   #target: DurableFunction | undefined
+  /** The answers of `step.patched`, which must be the same in every replay. */
   #patches: Patches | undefined
+  /** The times and random values that the function has read between steps, which a replay gives it again. */
   #readings: Readings
   /** The answer of `step.now` between steps. It follows the recorded times, so a replay gives the same. */
   #nowMs: number | undefined
@@ -157,10 +170,12 @@ export class Replayer {
   #exceeded: AttemptLimit | undefined
   /** Cancels the timer of a function without steps that has timed out, and has `graceMs` to end. */
   #cancelGrace: Cancel | undefined
+  /** The owner has yet to store that the run has steps, and no step may begin before it has. */
   #isUnclaimed = false
   /** Whether to look for an uncancellable step beside a call. False if the run has no such step, or has reported one. */
   #mayShieldCalls = false
   #origin: RunOrigin | undefined
+  /** The function asks that its run be *pinned*: executed only by this version of the code. The owner stores that. */
   #needsPin = false
   #isJobAborted = false
   #reportedProblem: string | undefined
@@ -310,6 +325,7 @@ export class Replayer {
     }
   }
 
+  /** Begins an execution with this history, in a new replayer or in one that the thread has kept from the last. */
   #adopt(history: RunHistory, thread: ReplayThread): void {
     // This thread has kept the function, and another member has since added these entries with the same code.
     if (this.#target !== undefined && history.journal.length > 0)
@@ -342,7 +358,11 @@ export class Replayer {
     if (history.earlierEvents !== undefined) this.output.inherit(history.earlierEvents)
   }
 
-  /** Calls the function synchronously, unless an earlier execution has already called it. */
+  /**
+   * Calls the function synchronously, unless an earlier execution has already called it. Three cases end the execution
+   * first: the kept function that it was to resume is gone, the run was cancelled before any step, or the run has to be
+   * pinned before its first step.
+   */
   start(target: DurableFunction): void {
     if (this.#history.resumes !== undefined && this.#target === undefined) return this.#executeAgain()
     if (this.#cancelReason !== undefined && this.#history.isUntouched === true) return this.#endCancelled()
@@ -385,6 +405,7 @@ export class Replayer {
     if (!this.#hasWholeJournal) this.#rehearsals = undefined
   }
 
+  /** Handles a message from the run's owner (`../model/execution-messages.ts`). */
   onMessage(message: ToReplayer): void {
     switch (message.kind) {
       case 'inspect':
@@ -435,6 +456,7 @@ export class Replayer {
     this.#turns.soon()
   }
 
+  /** Whether the attempt has timed out and is being interrupted without a cancellation (see `onTimeout`). */
   get #isCuttingOff(): boolean {
     return this.#exceeded !== undefined && this.#cancelReason === undefined
   }
@@ -445,6 +467,10 @@ export class Replayer {
     else if (this.#cancelReason !== undefined) this.#send({ kind: 'cancelling' })
   }
 
+  /**
+   * Ends an attempt that has timed out. If the run was cancelled meanwhile, it ends as cancelled, or is executed again
+   * to clean up if it has steps. `isWhole` tells the owner that no body was interrupted without a record.
+   */
   #endTimedOut(remark?: string): void {
     if (this.#cancelReason !== undefined)
       return this.#inheritedLength === 0 && this.#call.askedCount === 0 ? this.#endCancelled(remark) : this.#suspend(0)
@@ -522,6 +548,7 @@ export class Replayer {
     this.#nowMs = Math.max(this.#nowMs ?? atMs, atMs)
   }
 
+  /** Answers `step.patched`. `hasPassed` means that an earlier execution may have got beyond this point. */
   #patched(name: string): boolean {
     const mayHaveBegun = this.#history.wasCutOff === true && this.#history.code !== 'same'
     const hasPassed =
@@ -529,12 +556,16 @@ export class Replayer {
     return (this.#patches ??= new Patches(this.#writer)).answer(name, this.#call.locations.after, hasPassed)
   }
 
+  /**
+   * Registers a step that the function has just asked for. It may begin unless the journal has a record to wait for.
+   */
   #onAsked(step: PendingStep): void {
     this.#residency.onAsked(step)
     step.needsLength = this.#writer.length
     this.#mayShieldCalls ||= isUncancellable(step)
     if (step.branch !== undefined && this.#target !== undefined) this.#rehearsals ??= this.#rehearsalsOf(this.#target)
     if (step.cleanupDepth !== undoDepth) this.#cleanup?.onAsked(step, step.cleanupDepth !== undefined)
+    // The last execution was interrupted, perhaps in this body. The undo needs a result, so the body must run again.
     if (step.request.type === 'step' && hasUndo(step) && this.#history.wasCutOff === true && !this.#isPastRecords)
       step.mustResume = !isOnce(step) && this.#writer.ledger?.get(step.id)?.isDue !== true
     if (this.#patches?.openName !== undefined) this.#match?.onAskedDuringPatch(step, this.#patches.openName)
@@ -560,6 +591,14 @@ export class Replayer {
 
   /**
    * Gives the function what it can get without a new step: the end of a `step.all` or `step.race`, or its next record.
+   * Each turn does the first of these that applies:
+   *
+   * - It ends the execution if the code does not fit the journal.
+   * - It settles a scope (a `step.all` or `step.race`) whose branches have ended.
+   * - It asks for a new execution, if a cancelled branch needs a result that only a replay can give it.
+   * - It replays one record.
+   * - It waits for a function that is in a plain await, and has not yet reached its next record.
+   * - It goes on to `#afterReplay`.
    */
   #replay(): void {
     const asked = this.#call.locations.endTurn()
@@ -594,7 +633,12 @@ export class Replayer {
     if (changed !== undefined) this.#writer.addReadings(changed)
   }
 
-  /** No record is left for the pending steps. Concludes the run if nothing more is expected of its function. */
+  /**
+   * No record is left for the pending steps. Concludes the run if nothing more is expected of its function. Before
+   * that, it writes the notes on skipped steps and undos that had to wait for the replay. An execution for an operator
+   * now turns to its undos. Otherwise a function without pending steps is awaited, and one with some goes on to
+   * `#checkCode`.
+   */
   #afterReplay(): void {
     const { skipped } = this.#call
     if (skipped !== undefined && (this.#recorded.unasked === undefined || this.#requested !== undefined)) {
@@ -616,7 +660,9 @@ export class Replayer {
 
   /**
    * Finds out which of the steps that a cancellation has skipped were meant as cleanups
-   * (`cancellation/skipped-steps.ts`). Returns true if that ends the turn.
+   * (`cancellation/skipped-steps.ts`). Returns true if that ends the turn. Those are in *doubt* until a rehearsal shows
+   * whether the function asks for them in reaction to the cancellation. If this execution lacks the journal for a
+   * rehearsal, it asks for a new one as soon as no body is under way.
    */
   #settleDoubts(skipped: SkippedSteps): boolean {
     if (skipped.doubts.length === 0 || this.#requested !== undefined) return false
@@ -662,7 +708,11 @@ export class Replayer {
     return plainAwaits.isWorking && !plainAwaits.isOverdue
   }
 
-  /** New steps begin only if the code fits the journal. A rehearsal never gets past this. */
+  /**
+   * New steps begin only if the code fits the journal. A rehearsal never gets past this. An unasked record is a
+   * mismatch at once if the replay must be exact (`isStrict`), or if the code was rolled back. Other changed code may
+   * have inserted steps before that record, and a rehearsal decides whether they may begin.
+   */
   #checkCode(): void {
     const { unasked, isStrict } = this.#recorded
     // An earlier execution may have ended the loop here, and begun the undos.
@@ -679,14 +729,16 @@ export class Replayer {
     this.#execute()
   }
 
+  /** Gives the function one new outcome or its cancellation. If there is neither, it advances the waiting steps. */
   #execute(): void {
     if (this.#deliverNext() || this.#passOverAddedSteps() || this.#cancelIfAsked()) return this.#turns.soon()
     this.#advance()
   }
 
   /**
-   * See `cancellation/passed-over.ts`. An added step that may have taken effect ends normally, since it may need its
-   * undo.
+   * A run that is being cancelled must still reach all its records, but must begin no new work. So the steps that newer
+   * code has added before those records are *passed over*: they get a placeholder (`cancellation/passed-over.ts`). An
+   * added step that may have taken effect ends normally, since it may need its undo.
    */
   #passOverAddedSteps(): boolean {
     if (!this.#isShielding || this.#recorded.unasked === undefined) return false
@@ -712,6 +764,7 @@ export class Replayer {
     return !this.#live.isRunning
   }
 
+  /** Whether a new execution could replace this one without interrupting a body that is still wanted. */
   #mayReplay(): boolean {
     if ((this.#recorded.next ?? this.#thread.standIns ?? this.#requested ?? this.#exceeded) !== undefined) return false
     return [...this.#live.running.keys()].every(({ branch }) => branch?.cancellation !== undefined)
@@ -755,7 +808,11 @@ export class Replayer {
     if (!requested.askNext(this.#call, this.#recorded)) this.#follow(afterRequestedUndos(before, requested))
   }
 
-  /** Whether the next record must wait, because the function is still awaiting something that is not a step. */
+  /**
+   * Whether the next record must wait, because the function is still awaiting something that is not a step. An entry's
+   * `reached` is the function's `progress` when the entry was written, so `isShort` means that the function has not got
+   * that far yet. Code that is visibly working, as on a timer, is always given time to get there.
+   */
   #isBehindRecords(): boolean {
     const { next, isRepeatingExactly } = this.#recorded
     const { plainAwaits, progress, returned, mayHaveLateSteps } = this.#call
@@ -782,6 +839,7 @@ export class Replayer {
     return verdict === true
   }
 
+  /** In a rehearsal, gives the waiting steps invented results, so that the function can go on to its next record. */
   #rehearseOn(standIns: StandIns): void {
     const { unasked } = this.#recorded
     const steps = standIns.onStandstill([...this.#live.waiting], unasked === undefined)
@@ -791,7 +849,12 @@ export class Replayer {
     else this.#diverge({ step: unasked })
   }
 
-  /** Whether nothing more is expected of the function. Steps that it has not awaited are executed, unless it has failed. */
+  /**
+   * Whether nothing more is expected of the function. Steps that it has not awaited are executed, unless it has failed.
+   * This depends on the phase (`phase.ts`). A function that has thrown waits only for cleanups and for steps whose
+   * undos need a result. One that has returned also waits for unawaited work, and for a sleep or a child that more
+   * steps may follow.
+   */
   get #isFinished(): boolean {
     const pending = this.#pending
     switch (this.#call.phase.kind) {
@@ -830,6 +893,7 @@ export class Replayer {
     return this.#cancelReason !== undefined && this.#cleanup === undefined
   }
 
+  /** Returns a test of whether a `receive` may take a message. Once the function is ending, only a cleanup may. */
   #listenerTest(): (step: PendingStep) => boolean {
     const { returned, phase } = this.#call
     const isDeaf = returned !== undefined || phase.kind === 'abandoning' || this.#isShielding
@@ -850,6 +914,7 @@ export class Replayer {
         return true
       }
       const step = this.#pending.get(idOf(entry)) as PendingStep
+      // These entries only say that the step has begun. They restore its state, and the function notices nothing.
       if (entry.kind === 'began' || entry.kind === 'child' || entry.kind === 'attempt') {
         if ('cancels' in entry) step.isChildCancelled = true
         else if (!('refuses' in entry)) step.latest = entry
@@ -863,6 +928,10 @@ export class Replayer {
     }
   }
 
+  /**
+   * Gives the function one new outcome, and returns whether there was one. It skips an outcome that must not overtake a
+   * record, and returns to the inbox a message whose `receive` is no longer awaited.
+   */
   #deliverNext(): boolean {
     if (this.#live.ended.size === 0) return false
     const wouldOvertake = this.#match?.overtakingTest()
@@ -939,11 +1008,16 @@ export class Replayer {
     this.#call.settle(step, outcome)
   }
 
+  /** Begins a new *stretch*, the code between two outcomes. Readings are recorded for each stretch. */
   #beginStretch(id: string, atMs: number, insertedAfter?: string): void {
     const passedAtMs = this.#recorded.next === undefined ? undefined : atMs
     this.#readings.onOutcome(id, { isReplayed: this.#position === undefined, passedAtMs, insertedAfter })
   }
 
+  /**
+   * Records a requested cancellation and gives it to the function, and returns whether it has. The cancellation waits
+   * while a step is *shielded* from it, as a cleanup or a step with `cancellable: false` is.
+   */
   #cancelIfAsked(): boolean {
     const reason = this.#cancelReason
     if (reason === undefined || this.#cleanup !== undefined) return false
@@ -1030,7 +1104,11 @@ export class Replayer {
     return this.#cleanup?.isStopping(this.#stoppingCode(), this.#live.stoppingChildren.length > 0) === true
   }
 
-  /** The function awaits something that is not a step. */
+  /**
+   * The function has no pending step, so it awaits something else. Normally this just waits, or suspends the run if the
+   * worker is draining. A cancellation has no step to reject here. So it aborts the function's signal, if the function
+   * has no steps or has read `step.signal`, and abandons the function if that does not end in time.
+   */
   #awaitFunction(): void {
     // A function without steps does its work here. It may finish like a step, and has only its job's signal.
     const hasSteps = this.#call.askedCount > 0
@@ -1073,7 +1151,8 @@ export class Replayer {
 
   /**
    * Ends a cancelled run that has no cleanup, even though a body ignores its signal. Returns true if that ends the
-   * turn.
+   * turn. Such a body is called *deaf*. A rehearsal finds out whether a cleanup would follow it, in which case the run
+   * must wait.
    */
   #leavesDeafBodies(): boolean {
     const bodies = this.#live.stoppingBodies
@@ -1099,6 +1178,14 @@ export class Replayer {
     )
   }
 
+  /**
+   * Lets every waiting step do what it can now, and then decides how the run waits.
+   *
+   * No step begins while cancelled code is still stopping, once the journal is full, or if the run must move to another
+   * thread. Otherwise the loop advances each step that nothing holds back, and collects the earliest time at which one
+   * is due. A step that is due and still waits needs only the commit of earlier entries, so the run stays on its
+   * thread.
+   */
   #advance(): void {
     if (this.#leavesDeafBodies()) return
     if (this.#isStopping()) return this.#awaitStop()
@@ -1143,11 +1230,16 @@ export class Replayer {
     this.#wait(wakeAtMs, nowMs, awaitsCommit || live.isRunning || this.#turns.isDue)
   }
 
+  /** A function that has thrown begins no more steps, except for cleanups and for bodies whose undos need a result. */
   #isDroppedByFailure(step: PendingStep): boolean {
     if (this.#call.phase.kind !== 'failing' || isCleanup(step) || step.cancellation !== undefined) return false
     return !this.#resumesAfterFailure(step)
   }
 
+  /**
+   * Whether a step must not advance now. That is so if it may have lost a race of a function that has ended, if a
+   * cancellation is waiting to reject it, if it might undo a straggler, or if it is a body and the run is draining.
+   */
   #isHeldBack(step: PendingStep, nowMs: number): boolean {
     const { request, cancellation, tracked, latest } = step
     const isUndoableCall = request.type === 'call' && cancellation !== undefined && hasUndo(step)
@@ -1171,6 +1263,7 @@ export class Replayer {
     } else this.#residency.waitUntil(wakeAtMs, nowMs, !isIdle || this.#call.plainAwaits.isWorking)
   }
 
+  /** Ends the execution of a run that has not ended. A time of 0 makes the run ready again at once. */
   #suspend(wakeAtMs: number): void {
     if (this.#isCuttingOff) return this.#endTimedOut()
     const problem = wakeAtMs === 0 ? undefined : this.#call.plainAwaits.problem
@@ -1198,6 +1291,9 @@ export class Replayer {
     }
   }
 
+  /**
+   * Offers the function to the thread's cache, which saves the next execution a replay. Returns whether it was kept.
+   */
   #keepWarm(): boolean {
     const { key, executionId } = this.#history
     if (this.#residency.isCheapToReplay || executionId === undefined) return false
@@ -1219,6 +1315,11 @@ export class Replayer {
     )
   }
 
+  /**
+   * Ends the execution of a function of which nothing more is expected. Undos that have begun continue first. A record
+   * that is still unasked is a mismatch, and a cancelled run has its own ending. Otherwise the bodies that still run
+   * are aborted and awaited, and `execution-ending.ts` decides the end.
+   */
   #conclude(): void {
     const hasThrown = hasFailed(this.#call.phase)
     const mustUndo = hasThrown || this.#cleanup !== undefined
@@ -1305,6 +1406,7 @@ export class Replayer {
     this.#end(cancelledEndOf(this.#situation, remark))
   }
 
+  /** Closes the replayer and reports the end, with the last unsent entries and, if the run has ended, its warnings. */
   #end(decided: ReplayEnd): void {
     let rest: readonly Entry[] = []
     if (this.#writer.ledger !== undefined) {

@@ -1,6 +1,10 @@
 /**
  * Writes the errors and warnings that are stored with a run when its function has returned, has thrown, or does not fit
  * its journal. `execution-ending.ts` decides how the run ends, and this file explains that to the user.
+ *
+ * A *step* is a recorded piece of the function's work, and the *journal* is the log of those records. A *branch* is one
+ * of the functions given to `step.all` or `step.race`, and that call is its *scope*. An *undo* is a callback that
+ * reverses a step, and a *remark* is a sentence of warning that was collected while the function ran.
  */
 import { CardumenError, isCardumenError } from '../../base/cardumen-error.ts'
 import { encode } from '../../base/codec/codec.ts'
@@ -17,7 +21,16 @@ import { labelOf, listOf } from './step-requests.ts'
 
 const remarkLengthMax = 1_000
 
-/** The warnings that an ended run shows as its `problem`, such as steps that its function did not await. */
+/**
+ * The warnings that an ended run shows as its `problem`, such as steps that its function did not await. It joins these,
+ * and is undefined if there are none:
+ *
+ * - steps that a successful function did not await;
+ * - results that were discarded, because several attempts of one step returned;
+ * - steps that a cancellation skipped;
+ * - branches that were abandoned at a step (`leftAt`), or that never ended after their cancellation (`unended`);
+ * - the call's other remarks.
+ */
 export function unfinishedOf(call: FunctionCall, hasSucceeded: boolean): string | undefined {
   const unawaited = hasSucceeded ? unawaitedOf(call) : undefined
   const sentences = [unawaited, ...call.remarksOnDiscarded(hasSucceeded), call.skipped?.problem].filter(
@@ -48,6 +61,8 @@ export function unfinishedOf(call: FunctionCall, hasSucceeded: boolean): string 
 
 /**
  * Lists the steps that the function did not await. A `receive` is left out, since unread messages are reported anyway.
+ * So is a `start`, whose child is meant to go on alone, and the loser of a `Promise.race`, which is not meant to be
+ * awaited. Where it is unclear whether a step has lost (`mayHaveLost`), only an ordinary step is listed.
  */
 function unawaitedOf({ failed, pending }: FunctionCall): string | undefined {
   if (pending.size === 0 && failed.isEmpty) return undefined
@@ -74,6 +89,10 @@ export function cleanupFailureOf(
   return isCardumenError(error, reason) ? undefined : `Its function then threw: ${errors.describe(error).explanation}`
 }
 
+/**
+ * Says how the function departs from its journal. Without `doubt`, it has not asked for a recorded step. With it, the
+ * record might go to the wrong step, and `doubt` says why. `code` says whether the code has changed since the record.
+ */
 export function mismatchText(
   key: string,
   code: CodeRelation,
@@ -90,6 +109,7 @@ export function mismatchText(
   return `The run ${JSON.stringify(key)} has recorded ${labelOf(step)}, but ${fact}.${code === 'same' ? '' : advice}`
 }
 
+/** What the function did instead of asking for the recorded step, as the end of a sentence. */
 function latestActOf({ returned, pending }: FunctionCall, errors: StepErrors): string {
   const latest = [...pending.values()].at(-1)
   if (returned === undefined)
@@ -97,10 +117,12 @@ function latestActOf({ returned, pending }: FunctionCall, errors: StepErrors): s
   return `${'error' in returned ? `threw "${errors.describe(returned.error).explanation}"` : 'returned'} without asking for it`
 }
 
+/** For a run whose arguments were accepted when it began, and are refused by the function's present schema. */
 export function stricterSchemaText(key: string, refusal: Error): string {
   return `The run ${JSON.stringify(key)} began under another schema. ${refusal.message} Let the schema accept it, and retry the run.`
 }
 
+/** The error of a function that is not deterministic: the same code has asked for other steps in a replay. */
 export function divergenceOf(problem: string): CardumenError {
   const hint = 'Move all input and output into steps, and await only steps.'
   return new CardumenError('run-diverged', `${problem} Its code has not changed.`, { executed: 'unknown', hint })
@@ -113,7 +135,16 @@ export function unstoredJobEndOf({ code, message }: CardumenError): Outcome {
   return { kind: 'failed', entries: [], value, mayBeUndone: true }
 }
 
-/** The fields of a failed end. @param thrown - the error, with what `StepErrors.describe` returns for it. */
+/**
+ * Builds the stored error of a function that has thrown, and says whether the run may be tried again.
+ *
+ * An *objection* is a reason why keeping the run's recorded steps may be unsafe, for example that a step in `catch` may
+ * have undone one. `rulingOn` says what it forbids. If it forbids a user's retry, the error gets a hint, and the end
+ * gets a *verdict*, the stored form of the objection. Otherwise `mayRepeat` allows an automatic attempt, unless the
+ * objection or the error itself forbids that. The error may also ask for a pause.
+ * @param thrown - the error, with what `StepErrors.describe` returns for it.
+ * @param areCleanupsDeclared - the work has stated that no ordinary step in `catch` or `finally` undoes an earlier one.
+ */
 export function failureOf(
   key: string,
   thrown: ReturnType<StepErrors['describe']> & { readonly error: unknown; readonly step: StepIdentity | undefined },

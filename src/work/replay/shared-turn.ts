@@ -14,6 +14,7 @@ export function inSharedTurn(clock: Clock, task: () => void): void {
   if (tasks.push(task) === 1) clock.soon(() => runAll(clock, tasks.splice(0)))
 }
 
+/** If a task throws, the tasks after it get another turn, so that one run's error does not strand the others. */
 function runAll(clock: Clock, tasks: readonly (() => void)[]): void {
   let begunCount = 0
   try {

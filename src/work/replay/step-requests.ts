@@ -4,6 +4,10 @@
  * step.
  *
  * This file also builds the key of each step, which is the same in every attempt, and serves as an idempotency key.
+ *
+ * A step's *body* is its callback, and its *undo* is a second callback that reverses it if the run fails. A *scope* is
+ * one call of `step.all` or `step.race`. A *token* is a secret text with which an outside caller answers a run. A
+ * *work* is a named set of functions, which can declare defaults for their steps and runs.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
@@ -92,7 +96,10 @@ export interface BodyRequest {
   pauseMsAfter(attempt: number, subject: string): number
 }
 
-/** The undo of a step, for each kind of outcome. */
+/**
+ * The undo of a step, for each kind of outcome: `ofResult` if the body has returned, and `ofUnknown` if it gave no
+ * result but may have taken effect.
+ */
 export interface UndoRequests {
   readonly ofResult: (readResult: () => unknown) => BodyRequest
   readonly ofUnknown: ((stepKey: string) => BodyRequest) | undefined
@@ -139,6 +146,7 @@ export interface ScopeRequest {
   readonly branches: readonly (readonly [name: string, work: () => unknown])[]
 }
 
+/** What the methods of `step` need from the call of the function that they belong to (`function-call.ts`). */
 export interface StepHandler {
   /** Other code reads these three from the `step`, under symbols. */
   readonly onActivity: (activity: Activity) => void
@@ -154,6 +162,7 @@ export interface StepHandler {
   signal(): Signal
   /** Calls `work` with a `step` whose steps are a cleanup. */
   cleanUp(work: () => unknown, isRepeatable: boolean | undefined): unknown
+  /** Implements `step.pointOfNoReturn`. */
   dropUndos(): Promise<void>
   patched(name: string): boolean
   now(this: void): number
@@ -168,6 +177,10 @@ export interface StepHandler {
   encode(value: unknown, subject: string): Uint8Array
 }
 
+/**
+ * Creates the `step` of one function, branch or cleanup. It is a proxy, so that its methods are built on first use. The
+ * names of other libraries' methods (`refusals`) lead to an error that says what to use instead.
+ */
 export function stepOver(handler: StepHandler): Step {
   const step = (name: string, body: BodyRequest['body'], options?: StepOptions): Promise<never> =>
     checkedCall(handler, name, () =>
@@ -202,6 +215,10 @@ function checkedCall(handler: StepHandler, name: string, begin: () => Promise<un
   }
 }
 
+/**
+ * Builds the methods of `step`. Most only describe a request and pass it to `handler.ask`. `cleanup`, `all`, `race` and
+ * `map` call the program's code instead, which asks for steps itself.
+ */
 function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
   const attempt = (name: string, begin: () => Promise<unknown>): Promise<never> => checkedCall(handler, name, begin)
   const ask = (name: string, request: () => StepRequest): Promise<never> =>
@@ -276,7 +293,11 @@ function methodsOf(handler: StepHandler): Pick<Step, keyof Step> {
   }
 }
 
-/** The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. */
+/**
+ * The key of a step, and of the run that it starts. Other systems store these keys, so the form must never change. The
+ * *generation* grows with each `step.continueAs`, and `repeats` with each retry that must execute a successful step
+ * again. Both give the step a new key.
+ */
 export function stepKey(runKey: string, { name, occurrence, repeats }: StepIdentity, generation = 0): string {
   const occurrenceSuffix = occurrence === 0 ? '' : `#${occurrence + 1}`
   const repeatSuffix = repeats === undefined ? '' : `@${repeats + 1}`
@@ -399,7 +420,11 @@ function undoRequestsOf(name: string, options: UndoOption, defaults: StepOptions
 
 type TransactionBody = ((transaction: object, context: StepContext) => unknown) & Omit<WithSource, never>
 
-/** The journal records a transaction as a plain step. */
+/**
+ * The journal records a transaction as a plain step. Its body is wrapped so that the result is committed in the
+ * program's database together with its writes, as a *receipt*. A repeated attempt finds that receipt, and does not
+ * write again. `undoTransaction` is wrapped likewise.
+ */
 function transactionRequest(
   name: string,
   database: object,
@@ -546,6 +571,10 @@ function receiveRequest(
   return { type: 'receive', schemas, isAny, timeoutMs: timeoutOf(name, options.timeoutMs) }
 }
 
+/**
+ * Describes a child. Its function belongs either to a work, or to the run's own module, where it is found by its
+ * export.
+ */
 function childRequest(
   type: ChildRequest['type'],
   name: string,
@@ -572,6 +601,10 @@ function callOf(subject: string, target: unknown, args: readonly unknown[], hand
   return { functionName, value: handler.encode(args, `The arguments of ${subject}`) }
 }
 
+/**
+ * Adds the child's options and its function's defaults. If this process knows the other work only by its name, the
+ * defaults are `unknown` here, and are applied when the child is stored or first claimed.
+ */
 function withSettings(
   request: ChildRequest,
   name: string,
@@ -587,6 +620,9 @@ function withSettings(
   return { ...request, ...settingsOf(request, name, options ?? {}, declared, own?.defaults?.steps ?? {}) }
 }
 
+/**
+ * Checks a child's options, and merges them with the defaults. `ofUndo` has the defaults for the attempts of its undo.
+ */
 function settingsOf(
   { type, value: input }: ChildRequest,
   name: string,

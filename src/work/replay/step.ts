@@ -383,7 +383,10 @@ export interface AttemptFacts {
   /** @throws CardumenError `cannot-travel` or `too-large` */
   encode(result: unknown): Uint8Array
   decode(bytes: Uint8Array): unknown
-  /** Tells the run's owner the name of a database in which the attempt may write a receipt. */
+  /**
+   * Tells the run's owner the name of a database in which the attempt may write a *receipt*, the row that has its
+   * result.
+   */
   onReceiptIn(database: string): void
 }
 
@@ -396,14 +399,17 @@ export const stepOutputKey: unique symbol = Symbol.for('cardumen.step.output')
 /** Calls the body of a step through the middleware of its work. */
 export type StepWrapper = (name: string, context: StepContext, body: () => unknown) => Promise<unknown>
 
-/** What other copies of the package may use of a replayer. */
+/** What other copies of the package may use of a *replayer*, the object that executes one run (`replayer.ts`). */
 interface SharedRun extends HasOutput {
   readonly facts?: Pick<RunHistory, 'key' | 'startedAtMs' | 'generation'>
   readonly wrapStep?: StepWrapper | undefined
+  /** The times and random values that the function reads between steps, which a replay must repeat. */
   readonly readings?: Readings | undefined
+  /** Whether an unhandled rejection is this run's, in which case it has been dealt with. */
   claimsRejection?(reason: unknown): boolean
   /** Hides the secrets in the run's errors. */
   readonly redaction?: Redaction | undefined
+  /** These two are told of a write or a lock that the function asks for outside of a step. */
   onWrite?(name: string): void
   onHold?(hold: PlainHold): void
 }

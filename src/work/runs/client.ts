@@ -12,6 +12,10 @@
  * runs.
  *
  * The file also re-exports what other folders may use of this one.
+ *
+ * A *member* is this process's membership of the system. If it is lost, the process *rejoins* as a new member with a
+ * new client, so handles call `#latest`, and calls wait at the *gate* meanwhile. A *guard* carries the time limit of
+ * one request, and tracks whether it may have written. A *plan* is a checked start that has not been stored yet.
  */
 import { showCallSite } from '../../base/call-site.ts'
 import { invalidOption, isCardumenError, recoverWith, restated } from '../../base/cardumen-error.ts'
@@ -237,7 +241,12 @@ export interface DurableParts extends StartParts, Pick<ErasureParts, 'collectVal
 const stagedRuns = new Lazy(() => import('./start/staged-runs.ts'))
 
 export class DurableClient implements Runs {
+  /** Builds the writes that create runs. */
   readonly starts: Starts
+  /**
+   * Applies the staged starts that have been committed. One is *held* while it cannot take effect, for example because
+   * an earlier run with its key is still cleaning up.
+   */
   readonly committed: CommittedStarts
   readonly #starter: Starter
   readonly #parts: DurableParts & { readonly starts: Starts }
@@ -269,6 +278,11 @@ export class DurableClient implements Runs {
     return span === undefined ? this.#start(target, args) : within(span, () => this.#start(target, args, span))
   }
 
+  /**
+   * Checks a start, and stores it in one of four ways: merged with others by `debounce` or `throttle` (a *trigger*),
+   * staged in the caller's transaction, together with a first message, or by itself. Before that, it waits for any
+   * asynchronous schema to accept the arguments and the message.
+   */
   async #start(target: RemoteTarget, args: readonly unknown[], span?: Span): Promise<StartedRun> {
     let plan = this.starts.planner.planOf(target, args)
     const options: StartOptions & RunCallOptions = target.options
@@ -285,6 +299,7 @@ export class DurableClient implements Runs {
     const given = options.message === undefined ? undefined : firstMessageOf(this.starts.planner, plan, options.message)
     const message = given?.message
     if (given !== undefined) {
+      // `openKey` is set while the work's stored defaults may still derive the key from the arguments.
       const line = messageLineOf(plan.openKey === undefined ? plan.key : plan.url)
       if (given.checking !== undefined || this.#accepting.has(line))
         await this.#whenAccepted(line, about('start', plan.key, plan), given.checking)
@@ -357,6 +372,9 @@ export class DurableClient implements Runs {
     return await this.#fork(keyOfText(source), '', options, { once, input: encodeAs('args', from, contentBytesMax) })
   }
 
+  /**
+   * Stores a start that is not a trigger. If the defaults could still choose its key, `openKey.tried` has the one used.
+   */
   async #store(plan: PlannedStart, message: Message | undefined, transaction: unknown): Promise<StartedRun> {
     if (transaction !== undefined) return await this.#stageStart(plan, message, transaction)
     const starting =
@@ -384,6 +402,7 @@ export class DurableClient implements Runs {
     )
   }
 
+  /** Calls `start` after the staged writes for the same run, group or ordered queue, which it must not overtake. */
   #afterStagedStarts<Answer>(plan: PlannedStart, guard: WriteGuard, start: () => Promise<Answer>): Promise<Answer> {
     const catchUp = async (): Promise<void> => {
       const { job } = await withDefaultsIfAny(this.starts, await this.starts.templateOf(plan))
@@ -464,6 +483,10 @@ export class DurableClient implements Runs {
     return await this.#cancelMany(runs, options)
   }
 
+  /**
+   * Cancels runs by key or by filter, in two rounds. Cancelling the existing runs may free the keys that held starts
+   * wait for. The second round cancels the runs that those starts then create.
+   */
   async #cancelMany(
     runs: string | readonly string[] | RunFilter,
     options: RunCancellationOptions,
@@ -574,6 +597,7 @@ export class DurableClient implements Runs {
     return handle
   }
 
+  /** Applies a change that either takes effect or does not, and in that case reports `reasonIfUnchanged`. */
   async #change(
     action: string,
     key: string,
@@ -756,6 +780,11 @@ export class DurableClient implements Runs {
     throw showCallSite(decode(bytes))
   }
 
+  /**
+   * Waits for the run's end, and loads its result or error. A run that has moved to the key that its arguments give
+   * ends as cancelled with a `successor`, and the wait continues there. A *stopped* run, which cannot go on without an
+   * operator, makes this throw.
+   */
   #outcome(
     key: string,
     runId: string | undefined,
@@ -813,6 +842,10 @@ export class DurableClient implements Runs {
     )
   }
 
+  /**
+   * Stages the message if it has a transaction. Otherwise it stores it in the run's inbox, behind this process's
+   * earlier messages and the run's staged writes. Messages that wait behind it (`later`) may share its commit.
+   */
   async #deliver(key: string, message: Message, options: SendOptions): Promise<void> {
     if (options.transaction !== undefined) {
       const [staged, { stageMessage }] = await this.#loadStaging()
@@ -849,6 +882,10 @@ export class DurableClient implements Runs {
     return await isBeingCancelled(member.engine, run, member.clock.wallMs())
   }
 
+  /**
+   * Calls `write` after the earlier writes with this key have ended, and repeats it while the run's cancellation blocks
+   * it.
+   */
   async #inOrder<Answer>(
     key: string,
     asked: Request,
@@ -901,6 +938,19 @@ export class DurableClient implements Runs {
     return 'reason' in answer ? answer : startedRun(this.#handleOf(key, answer.runId), answer.isNew)
   }
 
+  /**
+   * Retries a run, or says why not. The checks come in this order:
+   *
+   * - The run has succeeded, cannot be continued any more, or is still under way without a problem.
+   * - A later debounced or throttled run has *superseded* it.
+   * - An *exclusion* applies: a kind of run that the option `unless`, or its default, leaves out.
+   * - A token (a secret with which an outside caller answers the run) has ended, so no answer could come.
+   * - The retry would keep steps of the run or of its children that may have been undone. In a *review*, a worker first
+   *   replays the run to judge that again with the current code.
+   * - A failure handler has not finished, and could overwrite the retry's work.
+   *
+   * `force` overrides most of these. After the retry, it reports if the run has only ended in the same way again.
+   */
   #retry(key: string, options: RetryOptions): Promise<true | Reason | UnchangedRun> {
     const { member, versions } = this.#parts
     let run: StoredRun | undefined
@@ -964,7 +1014,8 @@ export class DurableClient implements Runs {
   }
 
   /**
-   * Says why the run cannot continue. Undefined if it can, or if it has ended.
+   * Says why the run cannot continue. Undefined if it can, or if it has ended. A *pin* ties the run to one version of
+   * the code, so only a worker with that version counts.
    * @param tellsOverdue - false omits the problem that no `workOff` call has come in time, which a listing reports once
    * for all runs.
    */

@@ -4,6 +4,10 @@
  * If the function throws, the *judge* (`../../journal/journal-judge.ts`) uses these to decide which steps another
  * attempt must repeat, and whether that is safe. It may not be, if the function has reacted to a failure with a step
  * that undid earlier work.
+ *
+ * A failure is *collateral* if the step was cancelled, or was a *straggler*, one that was still running when its
+ * `Promise.all` rejected. `tracked` says whether a step has lost a `Promise.race`. `askedCount` is how many steps the
+ * function had asked for at the time.
  */
 import type { StepIdentity } from '../../model/journal.ts'
 import type { AskedStep, EndedStep, FailedStep, Failure } from '../../journal/dependencies.ts'
@@ -62,6 +66,10 @@ export class FailedSteps {
     else this.#successes.push({ ...askedStepOf(step), askedCount })
   }
 
+  /**
+   * Notes a step that has thrown. The cancelled loser of a `step.race` is not a failure. A step that threw although its
+   * body succeeded counts both as a success and as a failure.
+   */
   onFailed(
     step: PendingStep,
     askedCount: number,
@@ -113,6 +121,9 @@ export function askedStepOf(step: PendingStep): AskedStep {
   return { id, identity, number, branch, isOnce: isOnce(step), isCleanup: cleanupDepth !== undefined }
 }
 
+/**
+ * Whether the failure may still be the cause of the run's: the function has not dealt with it, and it has lost no race.
+ */
 function isOpen({ isAnswered, isCollateral, tracked }: TrackedFailure): boolean {
   return (isCollateral || !isAnswered) && !hasLost(tracked)
 }

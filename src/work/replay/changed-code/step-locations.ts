@@ -42,6 +42,10 @@ export class StepLocations<Step extends Located> {
     return this.#counts.get(name) ?? 0
   }
 
+  /**
+   * A call, a sleep or a `receive` has no callback, and gets no hash. An ordinary step gets a hash of its callback's
+   * text. An item of a `step.map` gets two: `hash` covers its first fields, and `item` all of its data.
+   */
   locationOf(body: WithSource | undefined): Location {
     if (body === undefined) return { after: this.after }
     const source = body[bodySourceKey] ?? body
@@ -56,7 +60,10 @@ export class StepLocations<Step extends Located> {
     ;(this.#turn ??= []).push(step)
   }
 
-  /** Completes the locations of the steps that were asked for since the last call, and returns those steps. */
+  /**
+   * Completes the locations of the steps that were asked for since the last call, and returns those steps. If several
+   * steps of one name were asked for together, `upTo` tells each but the last how far their count went.
+   */
   endTurn(): readonly Step[] {
     const steps = this.#turn ?? none
     this.#turn = undefined

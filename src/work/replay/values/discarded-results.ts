@@ -5,6 +5,9 @@
  *
  * A result that comes after the execution has ended cannot be recorded. So the journal also notes which steps still had
  * an attempt running.
+ *
+ * An *undo* is a callback that reverses a step if the run fails. An attempt is *unanswered* while it has been aborted
+ * and has not ended.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { warnOnce } from '../../../base/option-checks.ts'

@@ -28,7 +28,9 @@ const takesSteps = new WeakMap<object, boolean>()
 export class Readings {
   /** Set while the function seems to be a job without steps. */
   #job: { readonly target: object; readonly timesMs: number[] } | undefined
+  /** The id of the outcome with which the current stretch began. Empty at the function's start. */
   #after = ''
+  /** Set while the replay is behind the journal: the time of that outcome. */
   #passedAtMs: number | undefined
   /** Whether records were left when the stretch began. Only then can a step be inserted into it. */
   #isBehind = true
@@ -75,6 +77,7 @@ export class Readings {
     return (this.#current ??= this.#open())
   }
 
+  /** Opens the current stretch with its recorded values, or those of a test's earlier round, or else empty. */
   #open(): Stretch {
     const after = this.#after
     const recorded = this.#recorded?.get(after)
@@ -87,7 +90,8 @@ export class Readings {
 
   /**
    * Call this before the function gets an outcome. An inserted step splits a stretch, which continues after it with its
-   * old values.
+   * old values. Any other outcome begins a new stretch. The first outcome also shows that the function is not a job
+   * without steps.
    */
   onOutcome(id: string, { isReplayed, passedAtMs, insertedAfter }: Delivery): void {
     this.#noteChange()

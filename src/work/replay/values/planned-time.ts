@@ -19,6 +19,9 @@ export function withoutUnwantedTime(target: object, args: unknown[]): unknown[] 
   return !text.includes('plannedAtMs') && hasDefaultAt(text, args.length - 1) ? args.slice(0, -1) : args
 }
 
+/**
+ * Whether the parameter at this index has a default value, judging by the brackets and commas of the function's text.
+ */
 function hasDefaultAt(functionText: string, index: number): boolean {
   // An arrow function with one plain parameter needs no parentheses.
   if (/^(?:async\s+)?[\w$]+\s*=>/.test(functionText)) return false

@@ -68,6 +68,7 @@ export class ResultCopy {
   readonly #ancestors = new Set<object>()
   readonly #bytesMax: number
   readonly #copies = new Map<object, unknown>()
+  /** The objects that have been visited since the first problem. */
   #salvagedCount = 0
   #valueCount = 0
   #holeCount = 0
@@ -80,6 +81,7 @@ export class ResultCopy {
     this.value = this.#copy(result, '$')
   }
 
+  /** Copies one part, or marks it as lost. `path` names the part in the error, as in `$.items[0]`. */
   #copy(value: unknown, path: string): unknown {
     const countBefore = ++this.#valueCount
     if (typeof value !== 'object' || value === null)
@@ -101,6 +103,14 @@ export class ResultCopy {
     }
   }
 
+  /**
+   * Chooses how to store an object:
+   *
+   * - One that the codec handles itself, such as a date, stays as it is.
+   * - An instance of a listed class is stored as its `toJSON`, or else as its fields, in a wrapper.
+   * - A plain container, or a *bare* instance, which is nothing but its fields, is copied part by part.
+   * - Anything else makes the result incomplete. Its items or fields are still kept if they are useful by themselves.
+   */
   #copyObject(value: object, path: string): unknown {
     const isData = isContainer(value) || isBareInstance(value)
     if (!isData && kindOf(value) !== 'refused') return value
@@ -118,6 +128,7 @@ export class ResultCopy {
     return isLive(value) || standsForPrimitive(value) ? lost : this.#copyParts(fieldsOf(value, false), path)
   }
 
+  /** Also checks that the class can be rebuilt from its JSON, so that a mistake shows now and not in a later replay. */
   #copyJson(json: unknown, path: string, [name, target]: readonly [string, ResultClass]): unknown {
     const value = this.#copy(json, path)
     const mayFit = !this.hasTooManyHoles && !isTooLarge(value, this.#bytesMax)
@@ -126,6 +137,9 @@ export class ResultCopy {
     return this.#wrap({ [formKey]: 'json', class: name, value })
   }
 
+  /**
+   * Copies the items or fields of a container. A *hole* is a missing index of a sparse array, which still takes space.
+   */
   #copyParts(container: object, path: string): unknown {
     if (Array.isArray(container)) {
       const holeCount = this.#holeCount + holesIn(container)

@@ -63,6 +63,16 @@ export class RunValues {
     return revived(decoded, this.classes ?? {})
   }
 
+  /**
+   * Encodes a result in the cheapest form that keeps it:
+   *
+   * - Plain data is encoded as it is.
+   * - Of a result that is too large, only the small fields are kept.
+   * - Anything else is copied (`result-copy.ts`), with *wrappers* that name the classes of its instances. If a part
+   *   cannot be stored, the copy marks it as lost, and the result comes with an error.
+   *
+   * `met.bareInstances` counts the instances that the codec has encoded as plain objects.
+   */
   #store(result: unknown, subject: () => string, executed: Executed, isOfStep: boolean): StoredResult {
     const classes = isOfStep ? this.classes : undefined
     const instancesBefore = met.bareInstances

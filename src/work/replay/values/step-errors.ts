@@ -35,13 +35,16 @@ interface Note {
   readonly marks: readonly Mark[]
 }
 
+/** What the encoding loses about one object within the thrown value. `path` leads to that object. */
 interface Mark {
   readonly path: Path
   /** The known classes of the object, the most specific first. */
   readonly classes: readonly string[]
+  /** The names of its fields that are not enumerable. */
   readonly hidden: readonly string[]
+  /** It was a `Headers` object, and gets `get` and `has` back. */
   readonly isHeaders: boolean
-  /** Missing in older records. */
+  /** Its properties under global symbols, by which some libraries recognise their errors. Missing in older records. */
   readonly brands?: readonly Brand[]
   /** All its classes that are not built in. Missing in older records, whose unlisted classes stay unknown. */
   readonly lineage?: readonly ClassRecord[]
@@ -80,6 +83,10 @@ export class StepErrors {
     return { record: this.#recordOfCopy(copy, originals, explanation), explanation: withStepRunAdvice(explanation) }
   }
 
+  /**
+   * Makes the copy an Error, and attaches a note with a mark for each object that needs one. A plain Error gets no
+   * note.
+   */
   #recordOfCopy(copy: unknown, originals: readonly Original[], explanation: string): Error {
     const names = new Map<unknown, string | undefined>([[domException, domExceptionName]])
     for (const each of new Set(originals.flatMap(({ classes }) => classes)))
@@ -124,6 +131,7 @@ export class StepErrors {
     return step ?? (cause === undefined || depth + 1 === causesMax ? undefined : this.stepThatCaused(cause, depth + 1))
   }
 
+  /** Reverses `#recordOfCopy`: returns the value that was thrown, with its marked objects restored. */
   #revived(record: Error): unknown {
     const bytes = errorNotes.get(record)
     if (bytes === undefined) return record

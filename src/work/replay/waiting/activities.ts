@@ -39,6 +39,7 @@ export class Activities<Owner> {
     this.#all.push({ activity, owner })
   }
 
+  /** Call this when steps are raced against other code, which may own any of the open activities. */
   onRace(): void {
     for (const each of this.open()) each.mayBeRaced = true
   }

@@ -8,6 +8,8 @@
  *
  * Neither sign proves that the code will go on, so each wait has a limit, after which it is reported. If it is only a
  * guess that the code is working, the run gives up its slot meanwhile (`../../runs/execute/parked-executions.ts`).
+ *
+ * A *branch* is one of the functions of a `step.all` or `step.race`. A *turn* is one round of the replayer's work.
  */
 import type { Cancel, Clock } from '../../../platform/clock.ts'
 import { Activities, awakeMsMax } from './activities.ts'
@@ -27,17 +29,22 @@ interface PlainAwait {
   readonly branch: Branch | undefined
   /** The label of the activity, if there is one. */
   readonly label?: string
+  /** It may never end, like an interval. It is named in the warning, but is not waited for. */
   readonly isLasting: boolean
   readonly durationMs?: number | undefined
 }
 
 /** The part of `FunctionCall` that `PlainAwaits` reads. */
 interface AwaitingCall {
+  /** A count that grows whenever the function asks for a step, or a branch ends. */
   readonly progress: number
   readonly returned: unknown
+  /** The function has been abandoned. */
   readonly isLeft: boolean
+  /** The function has returned, but code that it has not awaited may still ask for a step. */
   readonly mayHaveLateSteps: boolean
   readonly pending: ReadonlyMap<string, PendingStep>
+  /** `stepless` lists the unfinished branches that have no pending step. */
   readonly scopes: { stepless(pendingCount: number): Iterable<readonly [Branch, 'all' | 'race']> } | undefined
 }
 
@@ -55,6 +62,7 @@ export class PlainAwaits {
   readonly #clocks: AwaitClocks
   readonly #onChange: () => void
   #all: readonly PlainAwait[] = []
+  /** Those of `#all` that are still worth waiting for. */
   #working: readonly PlainAwait[] = []
   /** The time by which the limits are measured. It passes only while something is waited for. */
   #waitedMs = 0
@@ -144,6 +152,10 @@ export class PlainAwaits {
     this.#cancelPoll = undefined
   }
 
+  /**
+   * Lists the plain awaits, from three signs: an open activity of code that can still go on, a branch without a pending
+   * step, and a function that has pending steps but has used none of their promises.
+   */
   #find(): PlainAwait[] {
     const { pending, scopes, returned, mayHaveLateSteps } = this.#call
     const found: PlainAwait[] = []

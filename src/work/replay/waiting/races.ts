@@ -30,6 +30,7 @@ interface Branch {
   isPartial: boolean
 }
 
+/** Says that a step belongs to one input of a race. */
 interface Position {
   readonly branch: Branch
   /** `input`: the step is the input itself. `inside`: it is part of the input. `near`: it may be. */
@@ -90,7 +91,8 @@ export class RaceTracker {
   /** The branches in which the function is at the moment. */
   positions = nowhere
   /**
-   * The number of open races that have a hidden input without a new step. Such an input may contain any earlier loser.
+   * The number of open *blind* races, which have a hidden input without a new step. Such an input may contain any
+   * earlier loser.
    */
   blindRaces = 0
   hasHadBlindRace = false
@@ -168,10 +170,12 @@ function onThen(input: AllInput, handlers: Handlers): void {
   }
 }
 
+/** Whether the step belongs to an input that no open race waits for, and that the function has not used again. */
 export function hasLost(step: TrackedStep): boolean {
   return step.positions.some(({ branch, kind }) => kind !== 'near' && isLost(branch)) && !isForgottenWork(step)
 }
 
+/** Like `hasLost`, but also true if the step only may be part of such an input. */
 export function mayHaveLost(step: TrackedStep): boolean {
   return step.positions.some(({ branch }) => isLost(branch)) && !isForgottenWork(step)
 }
@@ -186,6 +190,10 @@ export function mayBeRaced({ tracker, use }: TrackedStep): boolean {
   return tracker.blindRaces > 0 && use !== undefined
 }
 
+/**
+ * Whether it is unclear that anything still awaits the step. That is so if it may have lost a race, if only part of its
+ * input is still raced, or if a wait of another name has won what looks like a race built from `then` calls.
+ */
 export function isInDoubt(step: TrackedStep): boolean {
   const { positions, use, identity, cohort } = step
   if (positions.length > 0)
@@ -280,6 +288,7 @@ export function wrapRaces(): void {
   for (const name of ['race', 'any'] as const) wrap(name)
 }
 
+/** Replaces the combinator with one that also reports its inputs to the calling run, if there is one. */
 function wrap(name: 'race' | 'any'): void {
   const original = Reflect.get(Promise, name) as (this: unknown, inputs: unknown) => Promise<unknown>
   const wrappers = {
@@ -315,6 +324,11 @@ function* collecting(inputs: Iterable<unknown>, promises: Input[]): Iterable<unk
   }
 }
 
+/**
+ * Registers a race. Each input that is a step gets a `Branch` of its own, and the new hidden inputs share one, with the
+ * steps that they are taken to own. Every branch then counts the race as open until it is decided. A branch whose count
+ * is back at 0 has lost.
+ */
 function enter(tracker: RaceTracker, inputs: readonly Input[], race: Promise<unknown>): void {
   const known = new Set(inputs.flatMap((input) => input[trackedKey] ?? []))
   const hidden = inputs.filter((input) => !isStep(input) && !branches.has(input))
@@ -351,7 +365,10 @@ function enter(tracker: RaceTracker, inputs: readonly Input[], race: Promise<unk
   race.then(onDecided, onDecided)
 }
 
-/** Takes the steps of a race off the end of `recent`. `fresh` are those that are inputs themselves. */
+/**
+ * Takes the steps of a race off the end of `recent`. `fresh` are those that are inputs themselves. `inside` are those
+ * that the hidden inputs are taken to own, and `near` the earlier ones, which they may own.
+ */
 function takeRecent(
   { recent }: RaceTracker,
   known: ReadonlySet<TrackedStep>,

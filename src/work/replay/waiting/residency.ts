@@ -8,6 +8,9 @@
  * - A run whose code may be working between steps is *parked*: it gives up its slot, but its execution continues.
  * - A *draining* run, as on a worker that is closing, begins no more steps, and is suspended when the running ones have
  *   ended. A run also drains at a step whose time limit does not fit into the rest of a call of `workOff`.
+ *
+ * `workOff` is the call with which a short-lived worker executes runs for a limited time. A *body* is a step's
+ * callback, and a *plain await* is an `await` of anything but a step.
  */
 import type { FromReplayer } from '../../model/execution-messages.ts'
 import { fitsOnlyNextCall, type RunHistory, type Suspension, type TimeLeft } from '../../model/journal.ts'
@@ -72,6 +75,7 @@ export class Residency {
     const { timeLeft } = this
     const { request, latest, cancellation } = step
     if (timeLeft === undefined || this.isDraining || request.type !== 'step' || request.timeoutMs === undefined) return
+    // The first step of a run that was claimed early in the call would get no more time in the next one.
     if (timeLeft.isEarly && isFirst && (step.isInherited || !isBackingOff(step))) return
     const hasAttemptLeft = latest?.kind === 'attempt' ? latest.attempt < request.attempts : latest === undefined
     const wouldBegin = hasAttemptLeft && dueMsOf(step) <= nowMs && (cancellation === undefined || step.mustResume)
@@ -92,6 +96,10 @@ export class Residency {
     else if (delayMs !== Infinity) turns.afterIdle(Math.min(delayMs, wallClockReadMs), () => turns.soon())
   }
 
+  /**
+   * Whether to park the run: its code seems to be working outside of steps, but only by a guess, and all its entries
+   * are committed.
+   */
   get mayPark(): boolean {
     const { call, writer } = this.#run
     if (!call.plainAwaits.isWorking || call.phase.kind !== 'running' || this.#run.history().mayPark !== true)
@@ -132,6 +140,7 @@ export class Residency {
     this.#state = active
   }
 
+  /** Warns if a step is asked for after the run was suspended or had returned, since nothing will execute it then. */
   onAsked(step: PendingStep): void {
     this.#hasOnceSteps ||= isOnce(step)
     const { turns, call } = this.#run

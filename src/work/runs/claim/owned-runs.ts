@@ -14,6 +14,9 @@
  * without a queue in the same transaction that starts or wakes it. Either way, the function begins only after the
  * commit. With the option `claimAhead`, a worker also prefetches runs, which are *held* until a slot is free
  * (`../code/held-job-reserve.ts`).
+ *
+ * A *work* is a named set of functions that this process serves. A work's *reserve* keeps its held runs, and to
+ * *recall* one is to give it back to the store. A *route* is a label on a run that says which workers may claim it.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
@@ -96,6 +99,7 @@ interface Reservation {
   slotSinceMs: number | undefined
   /** The version that the store's claim has given the run. */
   claimedAs: number | undefined
+  /** Set while the run is isolated because it is suspected of crashing workers. */
   trial: Trial | undefined
   run: OwnedRun | undefined
   /** A notification that the run's inbox has changed arrived before the reply to the claim. */
@@ -112,6 +116,7 @@ export interface Refusal {
   isOver(): boolean
 }
 
+/** How many runs a claim may take, which queues it must leave out, and whether it would prefetch them. */
 interface Room {
   readonly runsMax: number
   readonly fullQueues: readonly string[]
@@ -137,6 +142,7 @@ export class RunTable implements OwnRuns {
   /** By queue, the places that its runs fill. */
   readonly #filled = new Counters()
   readonly #trials: Trials
+  /** The functions of waiting runs that stay in memory without a slot. Each still fills a place. */
   readonly #parked: ParkedExecutions
   readonly #peerLoads: PeerLoads
   /** The claims that the store has not answered, and the places that they may fill. */
@@ -146,6 +152,7 @@ export class RunTable implements OwnRuns {
   readonly #onCodeFailed: (error: unknown) => undefined
   #isDraining = false
   #isWorkPaused: boolean
+  /** Set before a shutdown. The member then claims only the runs whose results it awaits. */
   #pause: ClaimPause | undefined
   /** The runs that had begun when this member closed. Undefined unless it may have owned a run then. */
   #cutOffs: Map<string, CutOff> | undefined
@@ -261,7 +268,9 @@ export class RunTable implements OwnRuns {
   }
 
   /**
-   * Claims runs and executes them. The offer must be within `roomFor`.
+   * Claims runs and executes them. The offer must be within `roomFor`. An *offer* names the runs that this worker can
+   * take, and how many. That many slots and places are reserved until the store answers, so that concurrent claims
+   * cannot overbook them.
    * @throws CardumenError what the engine throws. This member then owns no run that it does not execute.
    */
   async claim(offer: Offer, queue: string | undefined, onRefused: (refusal: Refusal) => void): Promise<Claimed> {
@@ -309,6 +318,7 @@ export class RunTable implements OwnRuns {
     throw error
   }
 
+  /** Enters a claimed run into the table, and executes it as soon as it has a slot and its code. */
   #take(entry: ClaimedEntry, batch: Batch): void {
     const { key, facts } = entry
     const earlier = this.#places.get(key)
@@ -351,7 +361,11 @@ export class RunTable implements OwnRuns {
     return succeeded ? undefined : { ...entry, parts: undefined }
   }
 
-  /** Gives a claimed run back if this member cannot execute it now. */
+  /**
+   * Gives a claimed run back if this member cannot execute it now. That is so if its row is unreadable, or this member
+   * has no code for it. A run without a slot goes on only to be ended or given up. Any other is executed, unless
+   * `#examine` finds that it needs other code or has to wait for a trial.
+   */
   #admit(
     entry: ClaimedEntry,
     place: Reservation,
@@ -366,6 +380,8 @@ export class RunTable implements OwnRuns {
     }
     const { key, version, facts, parts } = entry
     let row = asClaimed(before, facts, { label: code.version, isMarked: false })
+    // `referredTo` is the route under which another worker has passed the run on. It is kept only while the run has
+    // `misfits`, versions of the code that did not fit its journal.
     if (row.referredTo !== undefined && row.misfits === undefined) row = { ...row, referredTo: undefined }
     const mustConfirm = batch.reserve !== undefined && place.hasSlot && !mayBeginUnrecorded(before)
     const isMarked = entry.claim?.isMarked === true && row.continuation === undefined
@@ -462,6 +478,7 @@ export class RunTable implements OwnRuns {
     const state = enter.running(item === undefined ? 'start' : 'claim', member.address)
     const row = { ...before, state }
     const sentAtMs = member.clock.now()
+    // If the function declares steps, the claim also stores `hasSteps`, which saves a write before the first one.
     const isMarked = isDeclaredWithSteps(row, code)
     const claiming = this.#outcomeOfClaim(key, row, item, written).then((found) => {
       // If the commit's answer was lost, the row was read back from the store, and its `hasSteps` is already right.
@@ -487,6 +504,7 @@ export class RunTable implements OwnRuns {
     return first === member.address || this.#peerLoads.hasAtLeast(first, Math.ceil(otherRuns / 2))
   }
 
+  /** Finds out whether the transaction of `#claimBeside` has made this member the owner. Undefined if it has not. */
   async #outcomeOfClaim(
     key: string,
     row: RunRow,
@@ -508,6 +526,7 @@ export class RunTable implements OwnRuns {
     return run && { run, parts: undefined }
   }
 
+  /** Executes the run once its claim is certain, and frees its place afterwards, whatever happens. */
   async #execute(
     key: string,
     place: Reservation,
@@ -569,6 +588,7 @@ export class RunTable implements OwnRuns {
     return this.#places.get(key)?.outcome
   }
 
+  /** Call this when the run's inbox has changed. If this member does not have the run, the notification is deleted. */
   onNotified(key: string): void {
     const { member, engine, closed } = this.#context
     const place = this.#places.get(key)

@@ -9,6 +9,9 @@
  *
  * Each worker takes the routes of its own versions and its own address. The workers with the newest code also take
  * every route that no other worker has, so no run waits for a worker that is gone.
+ *
+ * A *bundle* is a stored copy of an older version, which a worker can execute for the runs that are pinned to it. The
+ * *implicit* queue, whose id is empty, has the runs without a queue. `Among` is a set, given as `only` or as `except`.
  */
 import type { Among, Offer, Scope } from '../../../platform/run-store.ts'
 import { executionsMax } from '../../../platform/workers.ts'
@@ -86,7 +89,11 @@ interface Terms {
   readonly serving?: number
 }
 
-/** @param termsOf - undefined if the worker takes nothing from the queue. */
+/**
+ * Divides a module's queues into scopes. It asks for the terms of the implicit queue, of each named queue, and of all
+ * others together, and joins the queues that get the same answer.
+ * @param termsOf - undefined if the worker takes nothing from the queue.
+ */
 function scopesOf(
   module: string,
   named: readonly string[],
@@ -107,7 +114,10 @@ function scopesOf(
   })
 }
 
-/** The routes that the worker takes from a queue, apart from addresses. Undefined if it does not take that queue. */
+/**
+ * The routes that the worker takes from a queue, apart from addresses. Undefined if it does not take that queue. A
+ * worker with the newest code takes all routes except the versions that others have. Any other takes only its own.
+ */
 function versionsFor(
   workers: KnownWorkers,
   worker: KnownWorker,
@@ -123,6 +133,7 @@ function versionsFor(
   return { except: versions.filter((version) => !own.includes(version)).map(versionRouteOf) }
 }
 
+/** A run that is suspected of crashing workers has a variant of its route, which belongs to the same scope. */
 function withSuspects(routes: Among): Among {
   if ('only' in routes) return { only: [...routes.only, ...routes.only.map(suspectRouteOf)] }
   return { except: [...routes.except, ...routes.except.map(suspectRouteOf)] }

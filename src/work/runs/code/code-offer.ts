@@ -9,6 +9,10 @@
  *
  * To *review* is to work all this out again, and to rewrite the row if it has changed. Nothing here reads, writes or
  * watches until the system's first run is started, or a work is served.
+ *
+ * A *member* is a process that has joined the system. A run can be *pinned* to one version of a module. A *bundle* is a
+ * stored copy of that version's files, from which workers execute the run after a deployment. A *move* records that a
+ * module was renamed, so that runs under its former name still find their code.
  */
 import { reportAs } from '../../../base/background-errors.ts'
 import { isCardumenError } from '../../../base/cardumen-error.ts'
@@ -61,12 +65,14 @@ interface Parts extends OfferOptions {
 }
 
 export class CodeOffer {
+  /** Writes this member's worker row. */
   readonly row: OwnRow
   readonly bundles: PinnedBundles
   /** The threads that execute modules. Undefined until a module's code is first requested. */
   threads: Threads | undefined
   readonly #member: Member
   readonly #options: Parts
+  /** The pools of threads that this member offers for the code of other programs. */
   readonly #offered = new Set<Threads>()
   /** By URL, whether the program itself has imported the module, and not only one of its jobs. */
   readonly #importedUrls = new Map<string, boolean>()
@@ -76,16 +82,20 @@ export class CodeOffer {
   #works: ReadonlyMap<string, LocalWork> = new Map()
   /** The modules of which runs were started. */
   readonly #modules = new Set<string>()
+  /** By module, the version that this member has published and will execute. */
   #chosen: ReadonlyMap<string, ChosenCode> = new Map()
   readonly #ownCode: OwnCode
+  /** Stores the defaults and queue limits of the served works, for callers that lack their code. */
   readonly #declarer: Declarer
   #publishedWorks: ReadonlyMap<string, LocalWork> = new Map()
   /** By module, the digest of the files from which this member has last started a run. */
   readonly #starting = new Map<string, string>()
   /** The modules whose bundles this member would execute. */
   #bundled: ReadonlySet<string> = new Set()
+  /** The offer that was last written, as JSON, so that an unchanged one is not written again. */
   #published: string | undefined
   #moduleRows: Following | undefined
+  /** The reference by which other members call this worker. Undefined until its row is first written. */
   #capability: Capability | undefined
   #nextReview: { readonly atMs: number; readonly cancel: Cancel } | undefined
   #isInUse = false
@@ -130,6 +140,7 @@ export class CodeOffer {
       onChanged: review,
     })
     this.row = new OwnRow(member)
+    // The member is *suspected* when its row was marked because its event loop was blocked. A review clears the mark.
     this.row.suspected.add(review)
     member.onceInUse(durableFeature, () => this.#onInUse())
   }
@@ -144,6 +155,7 @@ export class CodeOffer {
     return this.#chosen.size > 0
   }
 
+  /** Begins to follow the other workers, once the system is known to use durable runs. */
   #onInUse(): void {
     if (this.#isInUse) return
     this.#isInUse = true
@@ -210,7 +222,10 @@ export class CodeOffer {
     return this.#works.has(current) || this.#chosen.has(current) || this.#bundled.has(module)
   }
 
-  /** See `Declarer.mayClaim`. The listeners of `settled` should ask again. */
+  /**
+   * False while the work's queues may still have the limits of a release whose workers have left (`Declarer.mayClaim`).
+   * The listeners of `settled` should ask again.
+   */
   mayClaim(module: string): boolean {
     const work = this.#works.get(this.#ownCode.currentOf(module))
     return work === undefined || this.#declarer.mayClaim(work)
@@ -294,6 +309,11 @@ export class CodeOffer {
     this.#nextReview = { atMs, cancel: clock.after(Math.ceil(delayMs), onDue, { background: true }) }
   }
 
+  /**
+   * Performs one review. It collects the three kinds of code that this member can execute: modules from files, served
+   * works, and bundles. A member that is leaving offers none, and one that has never had any writes no row. The row is
+   * written only if the offer has changed, or to clear the mark of a blocked event loop.
+   */
   async #publish(): Promise<void> {
     const offersThreads = this.#offered.size > 0
     const moves = await this.#ownCode.moves()
@@ -312,9 +332,12 @@ export class CodeOffer {
       const work = works.find(({ url }) => url === this.#ownCode.currentOf(module))
       return work === undefined ? [] : [[module, limitsOf(this.#servingsOf(work))] as const]
     })
+    // For a while after its event loop was blocked, the member is on *probation*. Its row then says `wasBlocked`, so
+    // that background tasks go to other workers. Another review ends that.
     const { probationLeftMs } = this.row
     if (probationLeftMs > 0) this.#reviewAfter(probationLeftMs)
     const offer = {
+      // A member that *stands by* has the module, but leaves its runs to a member that offers threads.
       modules: [...code].flatMap(([module, { isStandby }]) => (isStandby === true ? [] : module)),
       code: Object.fromEntries(code),
       offersThreads,
@@ -335,6 +358,15 @@ export class CodeOffer {
     this.#publishedWorks = new Map(works.map((work) => [work.url, work]))
   }
 
+  /**
+   * Chooses a version for each module that this member can execute from files. That depends on its role:
+   *
+   * - `offers`: it offers threads, so it considers every module of which a run was started.
+   * - `stands by`: another member offers threads. It considers only its own imports, and none if it is confined.
+   * - `alone`: no member offers threads, so it executes its own imports itself.
+   *
+   * If the files of a module are missing, it warns and looks again later.
+   */
   async #modulesHere(offersThreads: boolean, moves: Moves): Promise<Map<string, ChosenCode>> {
     const { versions, workers, warnings, isConfined } = this.#options
     const role = offersThreads ? 'offers' : this.#member.servers(runName).length > 0 ? 'stands by' : 'alone'
@@ -348,6 +380,7 @@ export class CodeOffer {
     for (const [url, isOwn] of this.#importedUrls)
       if (isOwn || !offersThreads) imported.set(await versions.idOf(url), url)
     const others = [...this.#modules].filter((module) => !imported.has(module))
+    // Older rows may know an imported module by another identifier. `takeOver` records that as a move.
     if (!isConfined) await this.#ownCode.takeOver(others, [...imported.values()])
     const targets = [...moves.values()].filter((module) => workNameOf(module) === undefined)
     for (const module of new Set([...this.#modules, ...targets])) {
@@ -366,7 +399,10 @@ export class CodeOffer {
     return owned
   }
 
-  /** Undefined if this member does not have the module, or is leaving. */
+  /**
+   * The code with which to execute a claimed run. Undefined if this member does not have the module, or is leaving. The
+   * kind `absent` means that it has only bundles of the module, which serve only pinned runs.
+   */
   codeOf(module: string, queue?: string): Promise<OfferedCode | undefined> {
     const current = this.#ownCode.currentOf(module)
     const own = this.#chosen.has(current)
@@ -376,6 +412,10 @@ export class CodeOffer {
     return own.then((code) => code ?? { kind: 'absent', version: '' })
   }
 
+  /**
+   * The code of a module that is loaded from files. If those have changed since the last review, or a run has since
+   * been started, perhaps from newer files, it reviews first. Undefined if that gives no current version.
+   */
   async #chosenCodeOf(module: string): Promise<Code | undefined> {
     const { versions } = this.#options
     let owned = this.#chosen.get(module)

@@ -5,6 +5,9 @@
  *
  * The file also tells whether that code is the same that wrote the run's journal, so that the replay knows whether the
  * recorded steps may come from other code.
+ *
+ * A *pin* ties a run to one version of the code. A *release* is a name that the program has stated for its code, and an
+ * *undo* is a callback that reverses a step.
  */
 import type { CardumenError } from '../../../base/cardumen-error.ts'
 import type { Execute, RunHistory } from '../../model/journal.ts'
@@ -31,12 +34,16 @@ export interface LocalWork extends Executable {
   readonly slots: Slots
   /** The names of the functions with `declaresSteps`. */
   readonly withSteps: readonly string[]
-  /** Set with `claimAhead`. */
+  /** Keeps the jobs that were prefetched and wait for a slot. Set with `claimAhead`. */
   readonly reserve?: Reserve | undefined
+  /** The defaults and queue limits that are stored for processes which lack the work's code. */
   readonly declaration: Declaration
-  /** Resolves to whether the limits of the queue have changed. */
+  /** Brings the queue's stored limits in line with the current release. Resolves to whether they have changed. */
   reviewLimits(path: string, review: LimitsReview): Promise<boolean>
-  /** Whether the queue may still have the limits of a withdrawn release. @param among - other ids get false. */
+  /**
+   * Whether the queue may still have the limits of a release whose workers have left.
+   * @param among - other ids get false.
+   */
   awaitsReview(path: string, reviewer: Reviewer, among: readonly string[] | undefined): Promise<boolean>
   /** Undefined if the work has no such function. */
   defaultsOf(functionName: string): RunDeclaration | undefined
@@ -49,6 +56,10 @@ export interface LocalWork extends Executable {
   readonly onUndoOwed?: ((undos: readonly OwedUndo[], run: WorkRun) => Promise<void>) | undefined
 }
 
+/**
+ * For a module, `expected` has the files that its thread must find, and `terms` is the form in which the thread gets
+ * that.
+ */
 export type Code =
   | LocalWork
   | (Executable & { readonly kind: 'module'; readonly terms: string; readonly expected: ExpectedVersion })
@@ -65,7 +76,12 @@ export function isDeclaredWithSteps({ functionName, continuation }: RunRow, code
   return code.kind === 'work' && continuation === undefined && code.withSteps.includes(functionName)
 }
 
-/** @param isOlder - the code comes before the run's latest version in the order of releases. */
+/**
+ * Tells how this code relates to the code that wrote the journal: `same`, `changed`, `older` after a rollback, or
+ * `unknown` if equal versions prove nothing. `wasCutOff` says that the last execution was interrupted, so that a step
+ * may have begun without a record.
+ * @param isOlder - the code comes before the run's latest version in the order of releases.
+ */
 export function compareCode(row: RunRow, code: Code, isOlder: boolean): Pick<RunHistory, 'code' | 'wasCutOff'> {
   // An older row counts a loss, but has no `cutOffAt`.
   const wasCutOff = !isUntouched(row) && (row.losses > 0 || row.cutOffAt === journalEndOf(row))

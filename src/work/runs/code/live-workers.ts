@@ -6,6 +6,10 @@
  * Each worker has the row `durable/runner/ADDRESS` under its lease, so the row disappears when the worker dies. A
  * worker's writes to its runs require that this row exists, and others take its runs over only once it does not. An
  * address is never used twice, so a row that is gone stays gone.
+ *
+ * A *pinned* run may be executed by only one version of its module, and a *bundle* is a stored copy of that version's
+ * files. A version's *rank* is its position in the order of releases. A member *stands by* if it has a module but
+ * leaves its runs to a member that offers threads. A *thin client* only starts and reads runs.
  */
 import type { Address } from '../../../base/identifiers.ts'
 import { Lazy } from '../../../base/lazy.ts'
@@ -30,6 +34,7 @@ import { type Candidate, type LiveCode, newestOf, preferring, type Route, routeA
 
 const workerPrefix = 'durable/runner/'
 
+/** The end of a run that this member has executed. `startId` tells it from other runs with the same key. */
 export interface ToldOutcome extends Pick<RunSpec, 'startId'> {
   readonly end: EndedState
 }
@@ -62,7 +67,7 @@ export interface WorkerRow {
   readonly capability: Capability
   /** The modules whose runs the worker takes, without those for which it stands by. Empty while it is leaving. */
   readonly modules: readonly string[]
-  /** The version of each module. */
+  /** The version of each module, with its rank. */
   readonly code?: Readonly<Record<string, LiveCode>>
   readonly offersThreads?: boolean
   /** By module, the versions that the worker would execute from bundles. */
@@ -73,7 +78,7 @@ export interface WorkerRow {
   readonly edition?: number
   /** True while the worker's event loop is blocked (`own-row.ts`). */
   readonly isBlocked?: boolean
-  /** The level of the worker's release. Read it with `levelOf`. */
+  /** The compatibility level of the worker's release of Cardumen. Read it with `levelOf`. */
   readonly level?: number
   /** The worker's event loop was blocked recently. */
   readonly wasBlocked?: boolean
@@ -293,7 +298,12 @@ export class KnownWorkers {
     return isAtHome && this.takes(row.module, row.job?.queue)
   }
 
-  /** The members that may have this run. @throws CardumenError what the engine throws. */
+  /**
+   * The members that may execute this run. A pinned run needs its version. Any other run that has begun steps should
+   * not go to code that is older than the last that it has seen, unless it is looking for code that has its undos
+   * (`seeksUndo`). `misfits` lists the code that has proved not to fit it. `routeAmong` makes the choice.
+   * @throws CardumenError what the engine throws.
+   */
   async routeOf(row: RoutedRun): Promise<Route<LiveCandidate>> {
     const { module, job, pin } = row
     const able = pin ? this.withVersion(module, pin.version, job?.queue) : this.candidatesOf(module, job?.queue)

@@ -11,6 +11,10 @@
  *   new deployment, it uses the files of its own project.
  *
  * A member also takes runs under the former names of its code (`module-moves.ts`).
+ *
+ * A version's *rank* is its position in the order of releases, and 0 if it has none yet. To *announce* a version is to
+ * record that a program uses its files. A *move* records that a module was renamed. A *review* makes `code-offer.ts`
+ * ask this class again.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import { incarnationOf } from '../../../base/identifiers.ts'
@@ -77,6 +81,7 @@ export class OwnCode {
     })
   }
 
+  /** What to publish about a served work. It also gives the version a rank if it has none. */
   async workOf({ url, version, declaration }: LocalWork): Promise<LiveCode> {
     const { order, release } = this.#parts.versions
     const rank = await order.add(url, version, release)
@@ -99,6 +104,8 @@ export class OwnCode {
   }
 
   /**
+   * Chooses this member's version of a module: the one that it has imported or, if it offers threads, the best that it
+   * can find. The result also says whether that version has recently failed to load, and whether the member stands by.
    * Undefined if this member has no copy of the module.
    * @param role - `alone`: no member offers threads.
    */
@@ -201,6 +208,12 @@ export class OwnCode {
     return workers.candidatesOf(module).filter((each) => each.imported && each.worker.address !== member.address)
   }
 
+  /**
+   * Chooses the files of a module for a member that offers threads and has not imported it. Its own project's files win
+   * if it has a stated release, or if it looks like a new deployment: it joined after the last start, no program has
+   * the module, and its version is unknown. Otherwise it takes the highest rank among the versions of live programs and
+   * of the last start, and falls back on its own files.
+   */
   async #chooseFor(module: string): Promise<ChosenCode | undefined> {
     const { member, versions } = this.#parts
     const start = await versions.lastStart(module)
@@ -237,6 +250,10 @@ export class OwnCode {
     return { files, live: { version, release, rank: await this.#parts.versions.order.rankOf(module, version) } }
   }
 
+  /**
+   * Whether this program may leave the module's runs to a member that offers threads. It may if such a member has code
+   * at least as new that loads. If none has such code, it waits `stepInMs` for one to get it.
+   */
   #mayStandBy(module: string, { rank }: LiveCode): boolean {
     const { member, workers } = this.#parts
     const covering = workers.candidatesOf(module).filter((each) => each.worker.offersThreads && each.rank >= rank)

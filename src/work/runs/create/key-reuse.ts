@@ -10,6 +10,10 @@
  * Two runs with one key must not share the idempotency keys of their steps, or the offsets of their events. A number
  * called the *instance* keeps those apart. A run gets one if its start finds an earlier run. Since a removed run leaves
  * no trace, it also gets one if its options allow the key to be reused early.
+ *
+ * A *drawn* key is a generated one, which no other start asks for. A *staged* start is one that a program has written
+ * in its own database transaction, and that is applied later. An *undo* is a callback that reverses a step, and a run
+ * *owes* one that should have run and has not succeeded.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { CardumenError, invalidOption, recoverWith } from '../../../base/cardumen-error.ts'
@@ -190,7 +194,10 @@ export async function vacate(
   await removeRun(engine, run, { ...move, then })
 }
 
-/** Whether the run has not begun. */
+/**
+ * Whether the run has not begun. Any trace of an execution counts as a beginning: a step, a version of the code, a
+ * failure, output, a crash (`losses`, `wasSpared`) or an interruption (`cutOffs`).
+ */
 export function isPending(row: RunRow): boolean {
   const { state, versions, tail, losses, failures, continuation, hasOutput, wasSpared, cutOffs } = row
   if (state.kind !== 'ready' && state.kind !== 'waiting') return false

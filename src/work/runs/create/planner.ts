@@ -4,6 +4,10 @@
  *
  * Planning is synchronous and never asks the engine, so the arguments are captured at the moment of the call.
  * `run-creation.ts` then turns the plan into a row, and `../start/starter.ts` stores that.
+ *
+ * A *work* is a named set of functions, which can declare defaults for their runs. A caller that knows only its name
+ * lacks those, and its plan then has `settings.given`, the names of the options that it has set. To *draw* a key is to
+ * generate it. A `Claim` is the key that the start asks for, with what to do if that is taken.
  */
 import { CardumenError, invalidOption } from '../../../base/cardumen-error.ts'
 import { excerptOf } from '../../../base/excerpt.ts'
@@ -125,6 +129,11 @@ export class Planner {
     return plan
   }
 
+  /**
+   * Plans a start. The key is the caller's, or else one that the imported defaults derive from the arguments, or else a
+   * drawn one. A drawn key may still be replaced if the defaults are unknown (`openKey`). A start with a chosen key
+   * gets a `startId`, by which a repeated attempt recognises its own run.
+   */
   planOf(target: RemoteTarget, args: readonly unknown[], isScheduled = false): PlannedStart {
     const { url, functionName } = target
     const options: StartOptions & RunCallOptions = target.options
@@ -163,6 +172,7 @@ export class Planner {
     }
   }
 
+  /** The arguments after the function's schemas have checked them, or a promise of that if a schema is asynchronous. */
   #accepted(target: RemoteTarget, input: Uint8Array, isScheduled: boolean): Uint8Array | Promise<Uint8Array> {
     const { schema, functionName } = target
     if (schema === undefined) return input
@@ -174,6 +184,7 @@ export class Planner {
     return accepted
   }
 
+  /** Checks the options, and merges them with the function's defaults if this process has those. */
   #check(target: RemoteTarget, input: Uint8Array, takesKey: boolean): CheckedOptions {
     checkStartOptions(target)
     const options: StartOptions & RunCallOptions = target.options

@@ -10,6 +10,11 @@
  *   durable functions) without importing its definition. The defaults then come from the *declaration* that the work's
  *   workers have stored (`../code/declarations.ts`).
  * - The *change* adds the key and the time, and is ready to commit.
+ *
+ * While a template lacks the defaults, two of its fields stand in for them. `given` lists the options that the caller
+ * has set, which the defaults must not override. `place` has the job's group and priority until its queue is known. A
+ * *drawn* key is one that was generated because the caller gave none. A `Claim` is the key that a start asks for, with
+ * what to do if it is taken, and has nothing to do with a worker's claim of a run.
  */
 import { CardumenError, isCardumenError, restated } from '../../../base/cardumen-error.ts'
 import { isSameCarriedValue } from '../../../base/codec/comparable-form.ts'
@@ -82,11 +87,14 @@ export interface RunTemplate extends Call, JobSettings {
 export interface Declared {
   /** If the defaults could not be added here, the template still has `given`, and the run's first worker adds them. */
   readonly template: RunTemplate
-  /** Commit this with the start. If that fails, give its conditions to `declarations.distrust`, and begin again. */
+  /**
+   * The condition that the declaration is still the current one. Commit it with the start. If that fails, give its
+   * conditions to `declarations.distrust`, which drops the cached declaration, and begin again.
+   */
   readonly check: RunChange
   /** Set if the arguments give the key. */
   readonly key?: string | undefined
-  /** The stored defaults have `fromArguments`. */
+  /** The stored defaults have `fromArguments`, which derives options such as the key from the arguments. */
   readonly followsArguments?: boolean
   /** The stored defaults do not fit the options or arguments, so the run will fail at its first claim. */
   readonly refusal?: CardumenError
@@ -94,6 +102,7 @@ export interface Declared {
   readonly onConflict?: OnConflict | undefined
 }
 
+/** A start whose key has been decided, with the defaults that decided it. */
 export interface Keyed {
   readonly plan: PlannedStart
   readonly declared: Declared
@@ -112,7 +121,7 @@ export interface StartParts {
   readonly contents: Values
   readonly versions: Versions
   readonly workers: KnownWorkers
-  /** Where the paths of this process begin, as in `Declaration`. */
+  /** Identifies the root directory from which this process resolves the paths of queues, as in `Declaration`. */
   readonly root?: number | undefined
   /**
    * Publishes this member's version of the module, so that older code does not get the run (`CodeOffer.beforeStart`).
@@ -146,7 +155,11 @@ export class Starts {
     parts.member.onceInUse(sharedCallsFeature, () => (this.hasSharedCalls = true))
   }
 
-  /** @throws CardumenError `module-failed`, or an error from opening the queue or from the engine. */
+  /**
+   * Resolves the start's module and queue to their identifiers. For a module that is a file, and not a work, it also
+   * publishes the version of that file, so that workers know which code the run needs.
+   * @throws CardumenError `module-failed`, or an error from opening the queue or from the engine.
+   */
   async destinationOf({ url, isIdentified, settings: { job }, signal, timeoutMs }: PlannedStart): Promise<Destination> {
     const { versions, queueIdOf } = this.#parts
     const queueId = job === undefined ? '' : await queueIdOf(job.queue, { signal, timeoutMs })
@@ -181,6 +194,18 @@ export class Starts {
     return this.#declared(template, false, 'own', isPreview, known)
   }
 
+  /**
+   * Applies the stored defaults, or leaves that to the first worker that claims the run. They are left to the worker
+   * if:
+   *
+   * - the declaration does not list the function;
+   * - they would derive a key, but the caller has already been told another;
+   * - they name a queue that this process cannot resolve or may not use;
+   * - they conflict with the options, and there is no caller to throw that to.
+   *
+   * A cached declaration may be outdated. So before it causes an error or creates a queue, it is checked or read again.
+   * The parameter `given` is a declaration that the caller has read, and is unrelated to `template.given`.
+   */
   async #declared(
     template: RunTemplate,
     hasCaller: boolean,
@@ -191,6 +216,7 @@ export class Starts {
     if (template.given === undefined) return { template, check: noChange }
     const wasCached = this.declarations.cached(template.module) !== undefined
     const known = given ?? (await this.declarations.of(template.module))
+    // `disputes` is set if live workers of the current release disagree with the stored defaults.
     if (known.disputes !== undefined && !isPreview) this.declarations.warnIfDisputed(known, template)
     const { functions, root, condition } = known
     const check = { conditions: [condition], then: [] }
@@ -230,6 +256,10 @@ export class Starts {
 
   /**
    * Like `declared`, for a caller that has not been told a key yet. The resulting plan has the key to use.
+   *
+   * `plan.openKey` is set if the defaults may still derive the key from the arguments. All attempts of one start share
+   * it. Its `tried` is the key of the latest attempt, which is kept if that attempt turns out to have created the run.
+   * Its `neededBy` names an option, such as `replace`, that is refused if the defaults give no key.
    * @throws CardumenError `option-invalid`, and what the engine throws.
    */
   async keyed(plan: PlannedStart, template: RunTemplate): Promise<Keyed> {
@@ -342,7 +372,16 @@ export class Starts {
   }
 
   /**
-   * Decides what a start does, given the run that has its key. It removes a run that is over, and writes nothing else.
+   * Decides what a start does, given the run that has its key. It tells these cases apart, in this order:
+   *
+   * - There is no such run, so it is created.
+   * - The run is this start's own, from an earlier attempt.
+   * - The run is over, because its retention has passed or `replace` covers its outcome. It is removed, and the start
+   *   begins again.
+   * - The run has not begun, and `replace` has `pending`. It is replaced, once any worker that has prefetched it has
+   *   given it back (`recallRuns`).
+   * - The run has to end first: its cancellation will free the key, or `replace` has `any`.
+   * - Otherwise the start returns the existing run, provided that `checkSameCall` allows that.
    * @throws CardumenError `run-exists`, and what the engine throws.
    */
   async decide(existing: StoredRun | undefined, spec: RunSpec, claim: Claim): Promise<StartDecision> {
@@ -368,7 +407,12 @@ export class Starts {
     return { kind: 'existing', isNew: false, runId: runIdOf(row) }
   }
 
-  /** Checks that a start may return the run that has its key. @throws CardumenError `run-exists`, `content-missing`. */
+  /**
+   * Checks that a start may return the run that has its key. It may if the function, the arguments and the `carried`
+   * context (such as a tenant) are the same, or if the function is the same and `onConflict` is `use-existing`.
+   * `underNameOf` allows for a module that was renamed since.
+   * @throws CardumenError `run-exists`, `content-missing`.
+   */
   async checkSameCall(existing: StoredCall, call: StoredCall, claim: Claim, isCancelling: boolean): Promise<void> {
     const { member, contents } = this.#parts
     const { key, replace } = claim
@@ -417,6 +461,7 @@ export class Starts {
     }
   }
 
+  /** The fields that a start gives the run's row. It turns the template's durations into times. */
   specOf(
     template: RunTemplate,
     input: StoredValue,
@@ -478,6 +523,7 @@ export function creationOf(spec: RunSpec, claim: Claim): StartDecision {
   return { kind: 'create', row: firstRow(withInstance(spec, claim)) }
 }
 
+/** Builds the template of a plan, given the identifiers of its module and queue. */
 export function templateFor(plan: PlannedStart, { module, queueId }: Destination): RunTemplate {
   const { functionName, input, deadlineMs, retentionMs, retentionByOutcome, traceContext } = plan
   const { job, delayMs, runAtMs, retries, attemptTimeoutMs, crashes, tags, given, place, carried } = plan.settings

@@ -5,6 +5,10 @@
  * They are plain functions of the run's row, without I/O. The run's *owner*, the worker that has claimed it, commits
  * their results (`../execute/run-record.ts`), and tests can use the same rules in memory. A *loss* below is an
  * execution whose thread or process died.
+ *
+ * The row's `losses` counts those since the run last made progress, and `memberLosses` counts the deaths of whole
+ * processes. An *undo* is a callback that reverses a step. The first argument of `enter.ready` and its siblings names
+ * the transition (`../state/transitions.ts`), where `release` means that the owner gives the run up.
  */
 import { backoffMs } from '../../../base/backoff.ts'
 import { chunksBySize } from '../../../base/chunks.ts'
@@ -74,13 +78,20 @@ const loadsOfBegunRunMax = 10
 
 /** Delay before a run is retried after a temporary failure. */
 const postponeMs = 2_000
-/** A run with a parked execution wakes after this long, in case the member that watches it has died. */
+/**
+ * A *parked* execution stays in memory while its run waits without an owner. Such a run wakes after this long, in case
+ * the member that watches it has died.
+ */
 export const parkedMsMax: number = awakeMsMax + 15_000
 
 /** The fields with which an owner gives a run up. */
 export type ReleaseFields = Pick<RunRow, 'state'> & Partial<RunRow>
 
-/** Splits entries into parts that each fit one transaction. Returns at least one part. */
+/**
+ * Splits entries into parts that each fit one transaction. Returns at least one part. A new part begins when the
+ * current one has reached the limit on bytes or on operations, or when an entry must not share a commit with an earlier
+ * one.
+ */
 export function commitsOf(entries: readonly Entry[], row: RunRow): (readonly Entry[])[] {
   let part: Entry[] = []
   const parts = [part]
@@ -119,7 +130,11 @@ export function cancelsChildren(entry: Entry): boolean {
   return entry.kind === 'cancelled' || 'cancels' in entry
 }
 
-/** The row after `version` of the code has added entries, and the writes of its parts. */
+/**
+ * The row after `version` of the code has added entries, and the writes of its parts. Progress resets `losses` and
+ * `wasSpared`, the note of one crash that was not counted. Any entry clears `setAsideAtMs`, which says that no live
+ * code fitted the run.
+ */
 export function appended(
   before: RunRow,
   entries: readonly StoredEntry[],
@@ -151,6 +166,11 @@ export function withNotes(before: RunRow, notes: readonly StoredEntry[]): Return
   return { row, parts: addEntries(row, notes) }
 }
 
+/**
+ * Adds entries to the row, and returns the writes that go with them: the new journal pages, the deletion of the inbox
+ * items that the entries consume, and the changes of *tokens* (secrets with which outside callers answer the run). It
+ * also sets the row's flags, such as `hasCalls`, which save other code from reading the journal.
+ */
 function addEntries(row: DraftRow, entries: readonly StoredEntry[]): PartWrite[] {
   const parts: PartWrite[] = []
   let arrivals: Set<string> | undefined
@@ -238,7 +258,9 @@ export function awaitsAny({ messages, children, entries }: Suspension, inbox: It
 
 /**
  * Decides which entries to append and which fields to set after the function has ended or suspended. An owner commits
- * the result under its fence, and a test keeps it in memory.
+ * the result under its fence, and a test keeps it in memory. There are four cases. A suspended run waits. A failed run
+ * that was cancelled meanwhile, and still has undos to run, becomes ready again to run them. A failed run that may be
+ * repeated waits for its next attempt. Any other run ends.
  */
 export function afterExecution(
   key: string,
@@ -258,7 +280,10 @@ export function afterExecution(
   return { entries, fields: unfinished === undefined ? { state } : { state, unfinished } }
 }
 
-/** The fields of a run that waits for its next attempt. Undefined if it has none left. */
+/**
+ * The fields of a run that waits for its next attempt. Undefined if it has none left. A function that has *postponed*
+ * itself uses up no attempt.
+ */
 function repetitionOf(
   key: string,
   run: Pick<RunRow, 'failures' | 'retries' | 'deadlineAtMs'>,
@@ -343,7 +368,8 @@ export function afterThreadLoss(row: RunRow, reason: string, nowMs: number, rand
 
 /**
  * Decides a run's state after its owner has died. If the run is already suspected of causing crashes, this one counts
- * only if the run was on trial (`../execute/trial.ts`).
+ * only if the run was on *trial*, that is, isolated from other suspects (`../execute/trial.ts`). The run is stopped if
+ * this was the last crash that it is allowed.
  */
 export function afterMemberLoss(row: RunRow, member: string, nowMs: number): AfterLoss {
   const isCharged = !isSuspect(row) || (row.state.kind === 'running' && row.state.isOnTrial === true)
@@ -395,6 +421,7 @@ export function afterLoadFailure(
   const waitsWithoutLimit = !isEnding && (row.retries?.attempts ?? 1) > 1
   const isBroken = isError(error) && error.name === 'SyntaxError'
   if (!waitsWithoutLimit && (isBroken || count >= (hasRecords(row) ? loadsOfBegunRunMax : loadsOfNewRunMax)))
+    // `isMisfit` marks the run as waiting for other code.
     return { loadFailures: undefined, state: enter.stopped(nowMs, message, { isMisfit: true }) }
   const dueMs = nowMs + backoffMs(count - 1, loadPauseMsMin, loadPauseMsMax)
   const wakeAtMs = isEnding ? dueMs : Math.min(dueMs, row.deadlineAtMs ?? Infinity)

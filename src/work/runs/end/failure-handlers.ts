@@ -34,7 +34,10 @@ export interface HandlerParts {
   readonly starts: Starts
 }
 
-/** Whether the run has failed, and is due a handler if its function declares one. */
+/**
+ * Whether the run has failed, and is due a handler if its function declares one. `isOfHandler` marks a handler or its
+ * descendant, whose failure starts no further handler.
+ */
 export function isUnhandled({ state, failures, isOfHandler, isBeingRemoved }: RunRow): boolean {
   return state.kind === 'failed' && (failures?.isHandled ?? isOfHandler ?? isBeingRemoved) === undefined
 }
@@ -71,7 +74,10 @@ export function handlerInputOf(error: StoredValue, run: WorkRun): Uint8Array {
 }
 
 /**
- * If the commit fails, give its conditions to `declarations.distrust`.
+ * Builds the write that creates the handler's run. Its key is derived from the failed run and the row's version, so
+ * each failure has its own. It inherits that run's tags and `carried` context. `given: []` asks for all of the
+ * handler's stored defaults. If the commit fails, give its conditions to `declarations.distrust`, which drops the
+ * cached defaults.
  * @param failed - has the failed state, and the version that the commit replaces.
  * @param own - the declaration of the worker that stores the failure, if it serves the work.
  */
@@ -109,7 +115,9 @@ export async function startOfHandler(
 
 /**
  * Adds the handler's defaults, which are those of the current release. If processes of one release declare different
- * queues, as in different regions, this worker's own defaults apply, so that the handler stays in its region.
+ * queues, as in different regions, this worker's own defaults apply, so that the handler stays in its region. A
+ * *declaration* is what a worker has stored about its work. `disputes` lists the functions on whose defaults live
+ * workers disagree, and `separateQueues` the queues that differ between such processes.
  */
 async function declaredFor(starts: Starts, given: RunTemplate, own: Declaration | undefined): Promise<Declared> {
   if (own === undefined) return await starts.declared(given)

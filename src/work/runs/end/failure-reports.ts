@@ -61,7 +61,9 @@ export class FailureReports {
   }
 
   /**
-   * Call this after a commit that has changed the state of a run.
+   * Reports what is new in a run's state. Call this after a commit that has changed it. A failure is not reported again
+   * if the run had already ended and only repeated its undos (`endedAs`), or if it has stopped once more at the same
+   * point because no code fits it (`isMisfit`).
    * @param code - the code that executed the run. It may no longer be served.
    * @param before - the row that the commit has replaced. What that says has been reported already.
    */
@@ -93,7 +95,7 @@ export class FailureReports {
       this.#route('reportFailure', key, row, () => this.onStored(key, row))
   }
 
-  /** Call this for a notice of `../undos/notices.ts`. */
+  /** Call this for a *notice*, a stored request to report the undos that a run owes (`../undos/notices.ts`). */
   onNotice(key: string, row: RunRow): void {
     this.#route('reportOwed', key, row, () => this.onOwed(key, row))
   }
@@ -201,6 +203,7 @@ export class FailureReports {
       : await this.#parts.contents.load(value).catch(reportAs(this.#parts, 'load the error of a failed run', anyOutage))
   }
 
+  /** Logs one line, unless this subject has had its share in the period. `#sumUp` reports the rest. */
   #print(subject: string, text: string, fields: Fields, run: string, thrown: unknown): void {
     const { log, clock } = this.#parts
     if (log === undefined) return

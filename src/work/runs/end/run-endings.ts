@@ -40,6 +40,7 @@ export class Endings {
   }
 
   /**
+   * Reads the run, and waits for a change, until it has finished. `isLate` is set once the deadline has passed.
    * @param runId - which run with this key is meant. Default: the one that has the key now.
    * @throws CardumenError `run-unknown`, the member's `endError`, and what the engine throws; the signal's reason.
    */
@@ -90,6 +91,10 @@ export async function untilFinished(engine: Engine, key: string, signal: Signal)
   }
 }
 
+/**
+ * What to watch. The store already counts a run that was set aside as unreadable as stopped, so any change of it is
+ * awaited.
+ */
 function endOf({ key, version, isSetAside }: StoredRun): Subject {
   return { kind: isSetAside ? 'change' : 'end', key, version }
 }

@@ -9,6 +9,9 @@
  *
  * An execution is *parked* if its run waits in the store without an owner, while the function stays in memory
  * (`parked-executions.ts`). The relay then lives on, and is attached to the run again at the next claim.
+ *
+ * The *record* (`run-record.ts`) makes the writes. An *undo* is a callback that reverses a step, and a run is on
+ * *trial* while it is isolated because it may have crashed earlier workers.
  */
 import type { Wakeup } from '../../../base/wakeup.ts'
 import type { Arrival, Entry, Execution, ExecutionEnd, ExecutionEvents, Suspension } from '../../model/journal.ts'
@@ -25,6 +28,7 @@ import { passShared } from './undo-record.ts'
 /** The most items of output, such as log lines, that a parked execution buffers until its run is claimed again. */
 const heldOutputMax = 256
 
+/** A problem to show in the run's row, or undefined to clear it. */
 interface Annotation {
   readonly trouble: string | undefined
 }
@@ -39,7 +43,9 @@ export class Relay implements ExecutionEvents {
   #heldOutput: OutputItem[] | undefined
   #entries: readonly Entry[] | undefined
   #end: ExecutionEnd | undefined
+  /** The thread waits until the row says that the run has steps, before it begins the first. */
   #needsClaim = false
+  /** The function has a step that is not cancellable beside a child, so only its own code may cancel its children. */
   #shieldsCalls = false
   #annotation: Annotation | undefined
   /** The databases in which the function has used `step.transaction`, and which have yet to be noted in the engine. */
@@ -136,6 +142,7 @@ export class Relay implements ExecutionEvents {
     trial.end()
   }
 
+  /** Stores that the run has steps, and then lets the thread begin the first. */
   async #claimSteps(execution: Execution): Promise<void> {
     const record = this.#record
     const { member, closed } = record.context
@@ -174,6 +181,7 @@ export class Relay implements ExecutionEvents {
     this.#passOn(await record.readInbox(), execution)
   }
 
+  /** Cancels this run if a run that awaits it has missed its deadline. */
   async #heedDeadlinesAbove(execution: Execution): Promise<void> {
     await this.#record.enforceDeadlinesAbove()
     await this.#refreshInbox(execution)
@@ -195,7 +203,9 @@ export class Relay implements ExecutionEvents {
 
   /**
    * Resolves to the end of the execution, or to undefined if ownership is lost. Running steps continue while ownership
-   * is in doubt.
+   * is in doubt. Each round of the loop does the most urgent thing that is due. Facts that a step relies on are stored
+   * before its entries, and entries before the end. Then come the inbox and the smaller updates of the row. Parking is
+   * last, since it needs everything else to be stored.
    */
   async run(execution: Execution, trial: Trial | undefined): Promise<ExecutionEnd | 'parked' | undefined> {
     const record = this.#record

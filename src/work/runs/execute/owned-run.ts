@@ -9,6 +9,16 @@
  *
  * `execution-relay.ts` handles the traffic during an execution, `run-record.ts` makes the writes, and `obstacles.ts`
  * deals with a run that cannot be executed.
+ *
+ * Terms from other files:
+ *
+ * - An *undo* is a callback that reverses a step. A row has `endedAs` while an ended run is executed again only for its
+ *   undos.
+ * - A *pinned* run may be executed by only one version of the code, if need be from a *bundle*, a stored copy of its
+ *   files.
+ * - A *parked* execution stays in memory while its run waits without an owner.
+ * - A run is on *trial* while it is isolated because it may have crashed earlier workers.
+ * - `workOff` executes runs for a limited time, and `shortLife` tracks how much of that is left.
  */
 import { isCardumenError } from '../../../base/cardumen-error.ts'
 import { outcomeOfCancellation } from '../../model/execution-messages.ts'
@@ -109,7 +119,9 @@ export class OwnedRun {
   #differences = 0
   /** Until this time, the run may begin without checking for a pause or a cancellation (`../state/fresh-claims.ts`). */
   #freshUntilMs: number
+  /** How often `#lookAgain` has been called. */
   #looks = 0
+  /** The work's middleware has made the last failure final, so the next execution runs the undos. */
   #isFailureFinal = false
 
   /** @param freeSlot - undefined for a run without a slot, which can only be ended or given up. */
@@ -225,6 +237,14 @@ export class OwnedRun {
 
   /**
    * Takes the run one stage further, usually by executing it once. If it is still running afterwards, call this again.
+   * It first deals with the cases in which the function must not be called, or not yet:
+   *
+   * - This member has no code or no slot for the run, and gives it up.
+   * - A run that awaits this one has missed its deadline, which cancels this one.
+   * - The run is cancelled before its first step, so it ends without a cleanup.
+   * - It has crashed or been interrupted too often, and is stopped.
+   * - It was started without its function's defaults (`given`), which are added now.
+   * - It must wait for earlier runs with the same debounce or throttle key (`follows`).
    */
   #advance(own: OfferedCode | undefined): Promise<unknown> {
     const record = this.#record
@@ -246,6 +266,11 @@ export class OwnedRun {
     return bundleOrSetAside(record, own).then((bundle) => bundle && this.#executeWith(bundle))
   }
 
+  /**
+   * Executes the run once with this code, and stores how that has ended. After reading the journal, it checks that the
+   * run may still begin. It then continues a parked execution if there is one, defers a run that would not fit into
+   * this call of `workOff`, or else calls the function.
+   */
   async #executeWith(code: Code): Promise<void> {
     const record = this.#record
     const { member, memory, closed } = record.context
@@ -340,6 +365,7 @@ export class OwnedRun {
     if (!(await record.mayLeaveQueue()) && record.cancelReason === undefined) await record.release()
   }
 
+  /** Reads the input and the journal for the next execution. */
   async #readPast(code: Code): Promise<Past> {
     const record = this.#record
     const { row, key, context } = record
@@ -368,6 +394,7 @@ export class OwnedRun {
     return { input: history.input, journal: history.journal, isOlder, resumes: warm?.executionId, earlierEvents }
   }
 
+  /** Collects everything that the thread needs to execute the run. `../../model/journal.ts` describes the fields. */
   #requestFor(code: Code, executionId: number, past: Past): ExecutionRequest {
     const record = this.#record
     const { row, inbox } = record
@@ -431,6 +458,10 @@ export class OwnedRun {
     else await record.update({ pin: { version: code.version, release: code.release } }, kept)
   }
 
+  /**
+   * Handles the ends that carry no report from the function: a request to pin the run, a lost ownership, and a lost
+   * thread. Any other end shows that the code could be executed, so the counts of earlier obstacles are cleared.
+   */
   #onEnd(end: ExecutionEnd | undefined, code: Code, executionId: number): Promise<unknown> {
     const record = this.#record
     if (end?.kind === 'again' && end.needsPin === true) return this.#pin(code)
@@ -444,6 +475,11 @@ export class OwnedRun {
       .then(() => this.#onReport(end, code, executionId))
   }
 
+  /**
+   * Stores what the execution has reported. A run that only repeated its undos gets its former outcome back, with the
+   * new *verdict* on whether a retry is safe. `again` only asks for another execution, `stopped` means that the code
+   * does not fit the journal, and `differs` that the thread has found other files than expected.
+   */
   #onReport(end: Exclude<ExecutionEnd, { kind: 'lost' }>, code: Code, executionId: number): Promise<unknown> {
     const { endedAs } = this.#record.row
     this.#isFailureFinal = end.kind === 'again' && (end.isFailureFinal ?? this.#isFailureFinal)
@@ -474,6 +510,7 @@ export class OwnedRun {
     }
   }
 
+  /** This code cannot continue the run. If it only lacks an undo, other live code that may have it is tried first. */
   async #onStopped(end: Extract<ExecutionEnd, { kind: 'stopped' }>, code: Code): Promise<void> {
     const record = this.#record
     if (end.lacksUndo === true && (await seekUndo(record, end.entries, code))) return
@@ -488,6 +525,7 @@ export class OwnedRun {
     if (!(await seekUndo(this.#record, end.entries, code))) await this.#onFailed(end)
   }
 
+  /** The attempt has timed out. Unless `isWhole` is set, a body may have been interrupted without a record. */
   async #onCutOff(end: Outcome): Promise<void> {
     const record = this.#record
     await record.write(end.entries)

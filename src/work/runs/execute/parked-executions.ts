@@ -66,7 +66,10 @@ export class ParkedExecutions {
     this.#latest.set(parked.key, parked)
   }
 
-  /** Returns the execution that can continue the run, if nothing was recorded since it was parked. */
+  /**
+   * Returns the execution that can continue the run, if nothing was recorded since it was parked. A run with
+   * `staysAwake` is continued only by an execution that has itself seen the function go on.
+   */
   take(key: string, row: RunRow, code: Code): ParkedExecution | undefined {
     const parked = this.#latest.get(key)
     if (parked === undefined || parked.relay.end !== undefined) return undefined
@@ -86,6 +89,11 @@ export class ParkedExecutions {
     for (const parked of this.#all.keys()) this.#drop(parked)
   }
 
+  /**
+   * Follows a parked execution through its *relay*, which receives the thread's messages. If the function continues,
+   * the run is made ready, and the execution is kept for the claim. If it ends first, `#onEnd` updates the run. After
+   * `parkedMsMax` without news, it is dropped.
+   */
   async #watch(parked: ParkedExecution): Promise<void> {
     const { relay } = parked
     const { clock } = this.#context.member
@@ -115,6 +123,7 @@ export class ParkedExecutions {
 
   /** The function has been suspended without continuing, so the run needs to wake only for what its steps await. */
   #onAsleep(parked: ParkedExecution, end: Suspension): Promise<void> {
+    // `isWarm`: the thread keeps the suspended function in memory, which saves a replay.
     if (end.isWarm === true) this.#context.memory.onWarm(parked.key, parked.row, parked.code, parked.executionId)
     const state = waitingState('delay', end)
     return this.#update(parked, (row) => (isSameWait(parked.row, row) ? { state } : undefined))

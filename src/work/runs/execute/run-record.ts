@@ -9,6 +9,10 @@
  *
  * A write waits while the engine is unreachable or a disk is full, so a finished step is not lost as long as its member
  * lives. To *release* the run, or to give it up, is to write a state other than running, which ends the ownership.
+ *
+ * A run's *parts* are the values stored beside its row, such as the pages of its journal and the items of its inbox.
+ * The part called the *bell* is a notification that the inbox has changed. An *undo* is a callback that reverses a
+ * step, and the run *owes* it if it should have run and has not succeeded.
  */
 import { equalBytes } from '../../../base/bytes.ts'
 import { CardumenError, type Executed } from '../../../base/cardumen-error.ts'
@@ -141,6 +145,7 @@ export interface RunContext extends RunStores {
 export class RunRecord {
   readonly context: RunContext
   readonly key: string
+  /** This member's ownership of the run, which reports when it is lost. */
   readonly owned: Pick<Owned, 'isOurs' | 'isOver' | 'whenLost' | 'forget'>
   /** The items that were read and are not consumed yet. */
   readonly inbox = new Map<string, Arrival>()
@@ -162,7 +167,9 @@ export class RunRecord {
   /** When this owner last stored some progress, by the member's own clock. */
   progressedAtMs: number | undefined
   #hasCancelItem = false
+  /** The job was removed from its queue after the claim, and must not begin. */
   #isWithdrawn = false
+  /** The earliest deadline among the runs that await this one. */
   #deadlineAboveMs: number | undefined
   #row: RunRow
   /** The version of the row that this owner last wrote or claimed. Every write requires it, which is the fence. */
@@ -208,6 +215,7 @@ export class RunRecord {
     return this.#hasCancelItem || this.#isWithdrawn
   }
 
+  /** Why the run must stop, if it must. A run with `endedAs` has ended already, and only repeats its undos. */
   get cancelReason(): CancelReason | undefined {
     if (this.#row.endedAs !== undefined) return undefined
     if (this.isCancelAsked) return 'cancelled'
@@ -215,6 +223,7 @@ export class RunRecord {
     return deadlineAtMs !== undefined && deadlineAtMs <= this.nowMs ? 'timed-out' : undefined
   }
 
+  /** Identifies this run and this ownership of it, for steps that write to the program's own database. */
   get origin(): RunOrigin {
     const { startedAtMs, startId, tags } = this.#row
     const { systemId, encryption } = this.context.engine
@@ -384,6 +393,10 @@ export class RunRecord {
     return isIndivisible ? this.#writePart(entries, release) : this.#writeInParts(entries, release)
   }
 
+  /**
+   * Writes entries in as many transactions as they need. The release shares the last one, unless that starts children.
+   * The exception is the common case of one `step.call` after which the run waits, which is tried in a single commit.
+   */
   async #writeInParts(entries: readonly Entry[], release: ReleaseFields | undefined): Promise<boolean> {
     const parts = commitsOf(entries, this.#row)
     const children = parts.at(-1)?.filter(isChild).length ?? 0
@@ -398,7 +411,8 @@ export class RunRecord {
   }
 
   /**
-   * Commits the result of an execution. Returns false in the same cases as `write`.
+   * Commits the result of an execution. Returns false in the same cases as `write`. Depending on the state that
+   * follows, the run is handed back as ready, waits for what its steps await, waits for its next attempt, or ends.
    * @param isWithoutCode - the owner ends the run, since no code can.
    */
   settle(end: Outcome | Suspension, isWithoutCode = false): Promise<boolean> {
@@ -452,6 +466,7 @@ export class RunRecord {
     })
   }
 
+  /** Like `write`, but first brings the row's list of owed undos up to date, if these entries may have changed it. */
   #writeWithUndos(entries: readonly Entry[], fields: ReleaseFields, isWithoutCode: boolean): Promise<boolean> {
     const mayChange = hasEnded(fields.state)
       ? mayOwe(this.#row) || entries.some(concernsUndo)
@@ -529,6 +544,11 @@ export class RunRecord {
       await this.#commit(this.#changeOfParts(names.map((name) => ({ name }))))
   }
 
+  /**
+   * Commits one transaction: the entries, the new row, any buffered output and, for a final failure, the start of its
+   * handler. If a condition fails, it normally builds the writes to other runs again and retries. But a row that
+   * requires an unchanged inbox is not written, and this returns false so that the caller reads the inbox first.
+   */
   async #writePart(entries: readonly Entry[], release?: ReleaseFields): Promise<boolean> {
     const prepared = entries.every(isStoredAsItIs) ? entries : await this.#prepareAll(entries)
     const share = this.output?.shareOf(entries)
@@ -559,6 +579,7 @@ export class RunRecord {
     return true
   }
 
+  /** The row and the journal pages after these entries and the release, if there is one. */
   #rowAfter(
     entries: readonly StoredEntry[],
     release: ReleaseFields | undefined,
@@ -622,6 +643,7 @@ export class RunRecord {
     }
   }
 
+  /** Updates the cached inbox and the metrics after a commit, and reports a failure. */
   #onWritten(entries: readonly Entry[], release: ReleaseFields | undefined, before: RunRow): void {
     const row = this.#row
     const { meter, member } = this.context
@@ -701,6 +723,7 @@ export class RunRecord {
     const children = entries.filter(isChild)
     // This member may claim a single child in the same commit. Children that start together are left for all workers.
     const asNew = claim && { claim: children.length === 1 ? claim : undefined }
+    // A *seal* marks a run that was cancelled with its descendants. Its new children are then cancelled from the start.
     const seal =
       children.length > 0
         ? await readSeal(this.context.engine, { ...run, row: this.#row }, this.nowMs, claim !== undefined)
@@ -743,7 +766,11 @@ export class RunRecord {
     return result
   }
 
-  /** After a failed commit, finds out whether this member has lost the run, and throws `lease-lost` if so. */
+  /**
+   * After a failed commit, finds out whether this member has lost the run, and throws `lease-lost` if so. There are
+   * three cases. If the row is unchanged and this member is still a worker, some other condition has failed. If the row
+   * has this write's bytes, an attempt whose answer was lost has succeeded. Anything else is a loss.
+   */
   async #onRefused(result: Settled, put: RunPut | undefined): Promise<Settled> {
     const { member, workerKey, engine, retry } = this.context
     const [[entry], worker] = await retry(() => Promise.all([engine.runs.read([this.key]), engine.get(workerKey)]))

@@ -52,6 +52,10 @@ export class StuckWarnings {
     return this.#followedCount < runsPerLookMax ? this.#followChildren(key) : undefined
   }
 
+  /**
+   * Checks the run again and again until the returned function is called. It warns if no live code fits the run
+   * (`isMisfit`), if it is paused, or if a stuck child holds it up. Each stuck child is named once in a row.
+   */
   #followChildren(key: string): () => void {
     const { engine, clock } = this.#member
     let cancel: Cancel | undefined
@@ -108,6 +112,10 @@ export class StuckWarnings {
     )
   }
 
+  /**
+   * Makes one check of the runs and modules collected since the last. A run that is *pinned* to one version of the code
+   * is not reported for lack of workers, since a stored copy of that code may execute it.
+   */
   async #look(): Promise<void> {
     const member = this.#member
     const workers = this.#workers
@@ -150,6 +158,9 @@ export class StuckWarnings {
     )
   }
 
+  /**
+   * Warns that the module has no worker, unless short-lived workers have recently come for it through `system.workOff`.
+   */
   async #warnOf(module: string): Promise<void> {
     const { engine, clock } = this.#member
     if (this.#warned.has(module) || (await readWorkedOff(engine, module, clock.wallMs())) !== undefined) return

@@ -31,7 +31,16 @@ import { joinEarlierMessage, type Message } from '../wait/spare-messages.ts'
 import { hasEnded, readRun, runIdOf, type StoredRun } from '../state/rows.ts'
 import { carriesOtherValue, type RunTemplate, type Started, type Starts } from '../create/run-creation.ts'
 
-/** @throws CardumenError `run-exists` for a run of another function, or with another carried value; `run-ended` for one that is not to be replaced; `run-cancelling`. */
+/**
+ * Delivers the message, and starts the run if need be. Each round of the loop reads the key, and finds one of these:
+ *
+ * - No run. It creates one with the message.
+ * - A run that has had a message with the same deduplication key. The message joins that one.
+ * - An ended run whose key is free. It removes that run or moves it aside, and goes round again.
+ * - Any other run. It gets the message if it has the same function and, unless the start has `use-existing`, the same
+ *   `carried` context, such as a tenant. If it has just ended or been replaced, the loop goes round again.
+ * @throws CardumenError `run-exists` for a run of another function, or with another carried value; `run-ended` for one that is not to be replaced; `run-cancelling`.
+ */
 export async function startWithMessage(
   parts: MessageParts & { readonly starts: Starts },
   claim: Claim,

@@ -10,6 +10,10 @@
  *
  * If another run has the key, `../create/run-creation.ts` decides whether the start returns that run, replaces it or
  * fails.
+ *
+ * A *plan* is a checked start, and a *template* is a plan whose module and queue are resolved. If the caller has not
+ * imported the work's definition, the template has `given`, and lacks the defaults that workers have stored. Adding
+ * those makes it *declared*, and the commit checks that they are still current. A *drawn* key is a generated one.
  */
 import { isCardumenError, recoverWith } from '../../../base/cardumen-error.ts'
 import type { TransactionResult } from '../../../platform/engine.ts'
@@ -50,7 +54,9 @@ interface Attempt {
   plan: PlannedStart
   declared: Declared
   readonly startedAtMs: number
+  /** Carries the request's time limit, and tracks whether it may have written. */
   readonly guard: WriteGuard
+  /** The start's position among this process's starts. */
   readonly ticket: Ticket
   following: Following
   /** Set if the start must wait for a blocked staged write: the partition (`run-partitions.ts`) of that write. */
@@ -68,6 +74,7 @@ type Following = 'needless' | 'by-condition' | 'caught-up'
 export class Starter {
   readonly #parts: Parts
   readonly #order = new StartOrder()
+  /** Keeps the order of starts that are sent again because the stored defaults have changed. */
   readonly #resends = new ResendOrder()
   /** The system's first staged write fails the `by-condition` starts in flight. They are sent again in order too. */
   readonly #stagingResends = new ResendOrder()
@@ -107,6 +114,10 @@ export class Starter {
     return (queue ?? (openKey && fromArguments?.key)) === undefined ? key : url
   }
 
+  /**
+   * Prepares the start, waits for its turn, and stores it. It takes the slower way through `#afterCleanup` if a staged
+   * write before it is blocked, if an earlier start still waits for its key, or if a cancelled run has that key.
+   */
   async #attempt(original: PlannedStart, ticket: Ticket, guard: WriteGuard): Promise<Started> {
     const template = templateFor(original, await this.#destinationOf(original))
     const { plan, declared } =
@@ -182,6 +193,8 @@ export class Starter {
 
   /**
    * Commits the start, and decides again after each conflict. The first write assumes a free key, which saves a read.
+   * After a failed commit it checks, in this order, whether the system has got its first staged write, whether the key
+   * is taken, and whether the stored defaults have changed.
    */
   async #store(attempt: Attempt, turn?: Turn, stagingTurn?: Turn): Promise<Started> {
     const { member, contents, starts } = this.#parts

@@ -78,7 +78,11 @@ export function triggerOf(options: StartOptions): Trigger | undefined {
   return { kind, key, periodMs, maxWaitMs }
 }
 
-/** Resolves to the key of the run that will have these arguments, unless a later trigger brings others. */
+/**
+ * Resolves to the key of the run that will have these arguments, unless a later trigger brings others. If the key's
+ * latest run has not begun, the trigger is merged into it. Otherwise it creates a run. The commit requires that the
+ * trigger's row is unchanged, so after a race with another trigger the loop decides again.
+ */
 export async function startTriggered(
   { member, contents, starts }: MessageParts & { readonly starts: Starts },
   plan: PlannedStart,
@@ -97,9 +101,11 @@ export async function startTriggered(
     const [entry] = entries.filter((each) => each !== undefined).sort((left, right) => right.revision - left.revision)
     const rowKey = entry?.key ?? (rowKeys[0] as string)
     const last = entry && triggerRowOf(entry)
+    // An earlier attempt of this very start may have succeeded, and lost its answer.
     if (last?.start === plan.key) return last.run
     if (guard.mayHaveWritten && (await engine.runs.read([plan.key])).length > 0) return plan.key
     const latest = last && (await readRun(engine, last.run).catch(unlessUnreadable))
+    // A worker may have prefetched the run without beginning it. It must give it back first.
     if (latest !== undefined && (await recallRuns(member, [latest], guard.signal))) continue
     const isOpen =
       latest !== undefined && isPending(latest.row) && !(await isBeingCancelled(engine, latest, clock.wallMs()))
@@ -173,6 +179,10 @@ export async function hasLaterRun(engine: Engine, { key, row }: StoredRun): Prom
   return (entry && triggerRowOf(entry))?.run !== key
 }
 
+/**
+ * When the run is due. A debounce waits for the period after each trigger, but no longer than `maxWaitMs` after the
+ * first. A throttle runs at once the first time, and after that no sooner than one period after the last run was due.
+ */
 function dueAtMsOf(
   { kind, periodMs, maxWaitMs }: Trigger,
   last: TriggerRow | undefined,
@@ -223,6 +233,7 @@ function mergeInto(
     delayMs: dueAtMs - run.row.startedAtMs,
     state: delayedState({ deadlineAtMs }, dueAtMs),
   }
+  // A run with `given` still lacks its function's defaults, which will derive these from the arguments later.
   const isResolved = run.row.given === undefined
   const taken = followsArguments &&
     isResolved && { tags, job: run.row.job && { ...run.row.job, group: job?.group ?? '' } }

@@ -17,7 +17,11 @@ export function encodePage(entries: readonly StoredEntry[]): Uint8Array {
   return encodeFields([entries, summaryFieldOf(summaries)])
 }
 
-/** Undefined for an entry that only serves the replay. */
+/**
+ * Undefined for an entry that only serves the replay. That includes a note about undos, a request to cancel a child, a
+ * refused message, and attempt 0, which only carries facts for the step. A summary has the step's name, number, type,
+ * state and time, and then its attempt, duration and error where it has those.
+ */
 function summaryOf(entry: StoredEntry): StepSummary | undefined {
   if (!('name' in entry) || entry.kind === 'threw' || entry.kind === 'undo') return undefined
   if ('cancels' in entry || 'refuses' in entry || 'isCopy' in entry) return undefined

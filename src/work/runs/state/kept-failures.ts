@@ -9,7 +9,10 @@
 import { keepsFailures } from '../../model/run-retention.ts'
 import { runIdOf, type RunRow } from './rows.ts'
 
-/** Whether the run has failed, and neither a parent, a failure handler, a fork nor a replacement has dealt with that. */
+/**
+ * Whether the run has failed, and neither a parent, a failure handler, a fork nor a replacement has dealt with that. A
+ * run that was moved to another key (`movedFrom`) counts only if it can still be retried, which `keepsMessages` says.
+ */
 export function isKeptFailure(row: RunRow): boolean {
   const { state, parent, failures, movedFrom, keepsMessages } = row
   if (state.kind !== 'failed' || parent?.awaits === true) return false

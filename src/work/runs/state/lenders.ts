@@ -33,7 +33,8 @@ export function withLenders({ lenders = [] }: RunRow, added: readonly Lender[]):
 
 /**
  * Whether a lender may be written into the run's row. Not while it is running, since its worker would lose the run
- * through that write. A run that keeps a slot of its own needs no lender.
+ * through that write. A run that keeps a slot of its own needs no lender. `isSetAside` means that the store still
+ * counts the run as stopped, because its row was once unreadable.
  */
 export function canBorrow({ row, isSetAside }: StoredRun): boolean {
   return (row.state.kind === 'ready' || row.state.kind === 'waiting') && row.keepsSlot !== true && isSetAside !== true

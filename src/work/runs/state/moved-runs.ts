@@ -40,6 +40,7 @@ export async function* runsMovedFrom(engine: Engine, key: string): AsyncGenerato
     yield readableRunsOf(page).filter(({ row }) => row.movedFrom === key)
 }
 
+/** Also true if the parent has moved since. The id then tells it from a later run with its former key. */
 export function isChildOf({ parent: link }: RunRow, parent: Run): boolean {
   if (link === undefined) return false
   const id = runIdOf(parent.row)

@@ -70,7 +70,11 @@ export interface EndedState {
    * Steps have run after the failure or the cancellation, and may have undone earlier ones, so a retry may be unsafe.
    */
   readonly mayBeUndone?: true
-  /** These four say whether a retry is safe, and what has become of the undos. See `Outcome`. */
+  /**
+   * These four say whether a retry is safe, and what has become of the undos: a retry needs the option `force`; why it
+   * may be unsafe; the run has steps whose undos a parent may still need; and a retry would keep earlier results. See
+   * `Outcome`.
+   */
   readonly needsForce?: true
   readonly retryObstacle?: RetryObstacle
   readonly hasOpenUndos?: true
@@ -83,8 +87,12 @@ export type StoredState =
   | {
       readonly kind: 'running'
       readonly owner: Address
+      /** A problem to show to operators while the run is still executing. */
       readonly trouble?: string | undefined
-      /** If the owner dies now, the crash counts against this run (`../execute/trial.ts`). */
+      /**
+       * The run is suspected of crashing its workers. If the owner dies now, the crash counts against it
+       * (`../execute/trial.ts`).
+       */
       readonly isOnTrial?: true | undefined
       /** The time that orders the run among ready runs, if it differs from `startedAtMs`. */
       readonly sinceMs?: number
@@ -169,7 +177,7 @@ export interface RunSpec extends Retention {
     | undefined
   /** Unset without a parent, and in older rows. */
   readonly lineage?: Lineage
-  /** The runs whose kept slots this one may use, at most one for each queue (`lenders.ts`). */
+  /** The ancestors whose concurrency slots this run may borrow, at most one for each queue (`lenders.ts`). */
   readonly lenders?: readonly Lender[] | undefined
   /** The run is a failure handler or descends from one, so its own failure starts none. */
   readonly isOfHandler?: true
@@ -184,11 +192,15 @@ export interface RunSpec extends Retention {
   readonly delayMs?: number | undefined
   readonly retries?: Retries | undefined
   readonly attemptTimeoutMs?: number | undefined
+  /** The option `crashes`: after this many crashes of its worker without progress, the run is stopped. */
   readonly crashes?: number | undefined
   readonly tags?: readonly string[] | undefined
   /** So many of the first `tags` are inherited (`inherited-tags.ts`). Children in older rows have inherited none. */
   readonly inheritedTagCount?: number | undefined
-  /** A step has started the run as a shared child (`shared-calls.ts`). Unset in older rows. */
+  /**
+   * A step has started the run as a *shared* child, which several parents may await (`shared-calls.ts`). Unset in older
+   * rows.
+   */
   readonly isShared?: true | undefined
   /**
    * As in `JobSettings`. `carried` is the caller's context, such as a tenant. `given` is set while the run still lacks
@@ -202,7 +214,9 @@ export interface RunSpec extends Retention {
    * Set while the run lacks its defaults: the period of its throttle, below which they must not lower the retention.
    */
   readonly throttledMs?: number | undefined
-  /** The key of the row that leads later triggers to this run (`../start/triggers.ts`). */
+  /**
+   * For a debounced or throttled run: the key of the row that leads later such starts to it (`../start/triggers.ts`).
+   */
   readonly trigger?: string
   /** The keys of the earlier runs of that trigger that must finish first. Cleared before the run begins. */
   readonly follows?: readonly string[] | undefined
@@ -352,16 +366,22 @@ export interface RunRow extends RunSpec {
   readonly deadlineMs?: number | undefined
   /** Replaces `job` while the run cleans up, because a cleanup does not wait in the queue. */
   readonly formerJob?: JobPlacement | undefined
-  /** The queue had `keepSlot` when the job was last claimed. */
+  /**
+   * The queue had `keepSlot` when the job was last claimed, so the job counts towards its concurrency even while it
+   * waits.
+   */
   readonly keepsSlot?: boolean
   /**
    * The job waits for its next attempt in a queue or group that runs one job at a time, so no later job may overtake
    * it. Its next claim clears this.
    */
   readonly keepsPlace?: true | undefined
-  /** The function is known to await something that is not a step, so its next execution is not parked. */
+  /**
+   * The function is known to await something that is not a step. So its next execution keeps its slot during that wait,
+   * instead of being *parked* (`../execute/parked-executions.ts`).
+   */
   readonly staysAwake?: true | undefined
-  /** The run has created tokens (`../wait/run-tokens.ts`). */
+  /** The run has created *tokens*, secrets with which outside callers answer it (`../wait/run-tokens.ts`). */
   readonly hasTokens?: true
   /** The messages of starts that were unread when the function last began (`../start/start-with-message.ts`). */
   readonly unreadStarts?: string
@@ -627,7 +647,11 @@ export function runOf(entry: RunEntry): StoredRun {
   return { key, version, row: { ...row, state: { kind: 'ready', sinceMs: facts.dueMs ?? 0, isTimed: true } } }
 }
 
-/** The row as it was last written, before a claim or its due time. @throws CardumenError `state-damaged`, `state-newer`. */
+/**
+ * The row as it was last written, before a claim or its due time. The store keeps a row in three pieces: the *facts*
+ * that it can query, the opaque *details*, and the input (`run-facts.ts`). This puts them together again.
+ * @throws CardumenError `state-damaged`, `state-newer`.
+ */
 export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   const name = rowNameOf(key)
   const packed = decodeRow({ key: name, value: details })
@@ -639,6 +663,8 @@ export function writtenRowOf({ key, facts, details, input }: RunEntry): RunRow {
   const row = unpackedRow(packed, facts, first)
   const priority = (row.state.kind === 'ready' ? row.state.ownPriority : undefined) ?? facts.priority
   const job = queue === '' ? undefined : { queue, group, priority, order }
+  // The store calls a job *exempt* when it has left its queue to clean up. Its one fact `isInterrupted` stands for both
+  // the state's `isInterrupted` and `keepsPlace`.
   if (facts.isExempt) row.formerJob = job
   else row.job = job
   if (facts.keepsSlot) row.keepsSlot = true

@@ -28,6 +28,7 @@ import {
 } from './rows.ts'
 import { lastTurnRoute, routeOfNeed } from './short-life.ts'
 
+/** A higher number goes later, so this priority is behind all others. */
 const lastPriority = 255
 
 /** The fields that are stored as facts, as the input, or by position. */
@@ -64,6 +65,10 @@ export function putOf(row: RunRow, before?: RunRow): RunPut {
   return { facts: factsOf(row), details: detailsOf(row), input: isInputStored ? undefined : encodeRow(inputs) }
 }
 
+/**
+ * The commonest fields are stored by position, which saves their names. Their order is the stored format
+ * (`PackedDetails`), and `RunRow` in `rows.ts` explains each.
+ */
 function detailsOf(row: RunRow): Uint8Array {
   const { retries, recorded } = row
   return encodeRow([
@@ -84,6 +89,7 @@ function detailsOf(row: RunRow): Uint8Array {
   ] satisfies PackedDetails)
 }
 
+/** The fields that are not in `unnamedFields`, which are stored under their names. Null if the row has none. */
 function namedFieldsOf(row: RunRow): Partial<RunRow> | null {
   // Destructuring with a rest pattern would cost as much as the encoding.
   let named: Record<string, unknown> | null = null
@@ -112,18 +118,21 @@ function packedState(state: StoredState): PackedState {
   return state
 }
 
+/** Derives the facts from a row. Most are copies of its fields, and the comments below explain the others. */
 function factsOf(row: RunRow): RunFacts {
   const { state, startedAtMs, failures } = row
   const job = row.job ?? row.formerJob
   const ready = state.kind === 'ready' ? state : undefined
   const flag = flagOf(row)
   return {
+    // A run that only a timer has woken is stored as waiting, and the store makes it ready at its due time.
     state: state.kind === 'ready' && state.isTimed === true ? 'waiting' : state.kind,
     module: row.module,
     functionName: row.functionName,
     route: routeOf(row) || routeByTimeOf(state),
     queue: job?.queue ?? '',
     group: job?.group ?? '',
+    // `ownPriority` is set while a run has been moved to the back for being too long (see `routeByTimeOf`).
     priority: ready?.ownPriority === undefined ? ownPriorityOf(row) : lastPriority,
     order: job?.order ?? 0,
     startedAtMs,
@@ -131,11 +140,16 @@ function factsOf(row: RunRow): RunFacts {
     dueMs: dueMsOf(row),
     owner: state.kind === 'running' ? state.owner : undefined,
     isInterrupted: row.job !== undefined && hasPlace(row) ? true : undefined,
+    // In a queue with `keepSlot`, a job counts towards the concurrency limit even while it waits.
     keepsSlot: row.keepsSlot === true && mayKeepSlot(row) ? true : undefined,
+    // The *lender* is an ancestor that keeps a slot in the same queue, and lets this run use that slot.
     lender: flag === undefined && !isFinished(state) ? lenderOf(row) : undefined,
+    // A cancelled job leaves its queue to clean up, and `formerJob` then replaces `job`. It is *exempt* from the
+    // queue's limits.
     isExempt: job === row.job ? undefined : true,
     deadlineMs: unownedDeadlineOf(row),
     expiresMs: expiresMsOf(row),
+    // The only version of the code that may execute the run, if it is pinned to one.
     pin: pinOf(row)?.version,
     tags: row.tags,
     flag,
@@ -144,22 +158,36 @@ function factsOf(row: RunRow): RunFacts {
   }
 }
 
-/** The run's *route*, a label that says which workers may claim it. Empty if any worker with the newest code may. */
+/**
+ * The run's *route*, a label that says which workers may claim it. Empty if any worker with the newest code may.
+ * `referredTo` is the version or the worker to which another worker has passed the run.
+ */
 export function routeOf(row: RunRow): string {
   const route = row.referredTo ?? (row.pin === undefined ? '' : versionRouteOf(row.pin.version))
   return isSuspect(row) ? suspectRouteOf(route) : route
 }
 
+/**
+ * The route of a run that was too long for a call of `system.workOff`, with which a worker runs for a limited time. If
+ * it did not fit into the rest of a call, the route names the time that it needs (`needsMs`). If it did not fit into a
+ * whole call, it gets `lastTurnRoute`, which is claimed after all other work.
+ */
 function routeByTimeOf(state: StoredState): string {
   if (state.kind !== 'ready') return ''
   if (state.ownPriority !== undefined) return lastTurnRoute
   return state.needsMs === undefined ? '' : routeOfNeed(state.needsMs)
 }
 
+/** The priority that the job was started with. */
 export function ownPriorityOf({ job, formerJob }: RunRow): number {
   return priorityOf((job ?? formerJob)?.priority ?? 0)
 }
 
+/**
+ * Whether the job keeps its position in its queue, so that later jobs do not overtake it. It does if it was interrupted
+ * while it ran. It also does with `keepsPlace`, which is set while it waits for its next attempt in a queue or group
+ * that runs one job at a time. A job that no live code fits (`isMisfit`) does not hold up the others.
+ */
 function hasPlace({ state, keepsPlace }: RunRow): boolean {
   if (state.kind === 'ready') return state.isInterrupted === true || keepsPlace === true
   return state.kind === 'waiting' && keepsPlace === true && Number.isFinite(state.wakeAtMs) && state.isMisfit !== true
@@ -195,11 +223,16 @@ export function unownedDeadlineOf(row: RunRow): number | undefined {
   return state.kind === 'stopped' || job !== undefined || isUntouched(row) ? ifFinite(deadlineAtMs) : undefined
 }
 
+/** When a waiting run wakes, or the time that orders a ready or running one among the others. */
 function dueMsOf({ state, startedAtMs }: RunRow): number | undefined {
   if (state.kind === 'waiting') return ifFinite(state.wakeAtMs)
   return isFinished(state) ? undefined : (state.sinceMs ?? startedAtMs)
 }
 
+/**
+ * When the store may delete the ended run. Never while it owes an *undo* (a callback that should have reversed a step),
+ * or is a failure that is kept until something deals with it.
+ */
 function expiresMsOf(row: RunRow): number | undefined {
   const { state, owedUndos, retentionMs } = row
   return hasEnded(state) && owedUndos === undefined && !isKeptFailure(row)
@@ -207,6 +240,14 @@ function expiresMsOf(row: RunRow): number | undefined {
     : undefined
 }
 
+/**
+ * Marks the runs that a background task must be able to find:
+ *
+ * - `incompatible`: no live code fits the run's journal.
+ * - `owing`: the run owes an undo.
+ * - `triggered`: the run must be examined when it expires, instead of just being deleted. Either a *trigger* (a
+ *   debounced or throttled start) has a row that points to it, or a retry of its parent may still need it.
+ */
 function flagOf(row: RunRow): RunFacts['flag'] {
   const { state, trigger, owedUndos } = row
   if ('isMisfit' in state) return 'incompatible'

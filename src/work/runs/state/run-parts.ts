@@ -40,6 +40,7 @@ export const childrenPart = 'journal/children'
 export const tokenPrefix = 'journal/token-'
 export const sentPrefix = 'sent/'
 
+/** The state of a *token*, a secret with which an outside caller answers the run once. */
 export interface TokenRow {
   readonly kind: 'open' | 'used'
   readonly runId: string

@@ -5,6 +5,10 @@
  *
  * Concurrency control is optimistic. A change usually requires that the run still has the version that was read. If a
  * condition fails, the writer reads the run again and builds a new change.
+ *
+ * A run's *owner* is the worker that has claimed it. Its *parts* are values stored beside its row, such as the items of
+ * its *inbox*. `workOff` executes runs for a limited time. The first argument of `enter.ready` and its siblings names
+ * the transition (`transitions.ts`).
  */
 import { CardumenError } from '../../../base/cardumen-error.ts'
 import { encode } from '../../../base/codec/codec.ts'
@@ -100,6 +104,7 @@ export function writtenBytesOf({ then, runs = [] }: RunChange): number {
   return sizeBytes
 }
 
+/** The row of a new run, which is ready, or waits for its delay. */
 export function firstRow(spec: RunSpec): RunRow {
   const { startedAtMs, delayMs } = spec
   const state =
@@ -148,7 +153,10 @@ export function unclaimedRow({ row }: StoredRun, written: RunRow): RunRow {
   return { ...row, versions: written.versions, state: enter.ready('release', sinceMs, details) }
 }
 
-/** Like `unclaimedRow`, if the worker that prefetched the run has died. The run may then have begun. */
+/**
+ * Like `unclaimedRow`, if the worker that prefetched the run has died. The run may then have begun. The crash is not
+ * counted against it, and `wasSpared` notes that, so that this happens only once.
+ */
 export function afterLostClaimAhead(run: StoredRun, written: RunRow): RunRow {
   const { row } = run
   const unclaimed = unclaimedRow(run, written)
@@ -194,7 +202,10 @@ export function updateOf(run: StoredRun, fields: Partial<RunRow>): RunChange {
   return changeOfRun(writeOf(run, row))
 }
 
-/** The row after an execution that has ended without a report. */
+/**
+ * The row after an execution that has ended without a report. `cutOffAt` tells the next execution that a step may have
+ * begun without leaving a record.
+ */
 export function asCutOff(row: RunRow): RunRow {
   return isUntouched(row) ? row : { ...row, cutOffAt: journalEndOf(row) }
 }
@@ -229,7 +240,12 @@ export function deadlineAfterRetry(row: RunRow, atMs: number, deadlineMs: number
   return { deadlineAtMs: atMs + deadlineMs, deadlineMs, given }
 }
 
-/** Continues a run that has failed, was cancelled or is stopped. */
+/**
+ * Continues a run that has failed, was cancelled or is stopped. It appends an entry `retried`, after which a replay
+ * repeats what has failed. It forgets what the last try has left: the counts of crashes and failures, the code that did
+ * not fit, the owed undos, and any request to cancel. A job that had left its queue to clean up (`formerJob`) returns
+ * to it.
+ */
 export function retryOf(
   run: StoredRun,
   atMs: number,
@@ -257,7 +273,10 @@ export function retryOf(
 
 /**
  * Puts an item into the inbox, and wakes the run if it is waiting for that item. For a running run, the only condition
- * is that its owner stays the same, so a sender does not conflict with the commits of steps.
+ * is that its owner stays the same, so a sender does not conflict with the commits of steps. Otherwise a request to
+ * cancel makes a stopped run or a queued job ready to clean up. A run that only a timer has woken is made ready for
+ * every worker, whatever its clock. A message wakes a run that awaits its name, and any other item wakes any waiting
+ * run.
  * @param claimed - the row to write if this member claims the woken run.
  */
 export function deliveryOf(run: StoredRun, item: InboxItem, nowMs: number, claimed?: RunRow): RunChange {

@@ -6,6 +6,9 @@
  * write, `writeOf` in `run-transactions.ts` checks against the table that this transition may leave the previous state.
  *
  * The diagram in the README is generated from the table (`transitions.test.ts`).
+ *
+ * The *owner* is the worker that has claimed the run. An *undo* is a callback that reverses a step, and a *pin* ties a
+ * run to one version of the code.
  */
 import { warnOfBrokenInvariant } from '../../../base/assert.ts'
 import type { Address } from '../../../base/identifiers.ts'
@@ -75,6 +78,8 @@ export const enter = {
       atMs,
       value: end.value,
     }
+    // Copy only the fields that are stored, since `end` may be a whole outcome. `EndedState` in `rows.ts` explains
+    // them.
     if (end.mayBeUndone === true) state.mayBeUndone = true
     if (end.needsForce === true) state.needsForce = true
     if (end.retryObstacle !== undefined) state.retryObstacle = end.retryObstacle

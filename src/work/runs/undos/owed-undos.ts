@@ -65,7 +65,10 @@ export function listOfOwed(journal: Journal, row: Pick<RunRow, 'state' | 'earlie
   return listed(hasEnded(state) && state.kind !== 'done' ? [...own, ...earlierUndos] : own)
 }
 
-/** The complete list of what a run owes. The journal is read only if the list in the row may have been truncated. */
+/**
+ * The complete list of what a run owes. The journal is read only if the list in the row may have been truncated. A run
+ * that is repeating its undos is judged by `endedAs`, the outcome that it had before.
+ */
 export async function allOwedUndos(engine: Engine, { key, owedUndos = [] }: RunSummary): Promise<readonly OwedUndo[]> {
   const run = owedUndos.length < listedMax ? undefined : await readRun(engine, key)
   if (run === undefined) return owedUndos
@@ -115,6 +118,7 @@ function numberedNameOf({ name, occurrence }: StepIdentity): string {
   return JSON.stringify(name) + (occurrence === 0 ? '' : ` (number ${occurrence + 1})`)
 }
 
+/** Words an undo for an operator, according to why it is still open (`OpenUndo.reason`). */
 function describeUndo({ step, reason, error }: StoredUndo): OwedUndo {
   const { name, occurrence } = step
   const label = numberedNameOf(step)
@@ -186,8 +190,8 @@ export function withObjection(end: EndedState, objection: Objection | undefined)
 }
 
 /**
- * Replaces what the run's end says about whether a retry is safe. An objection about a step that was given up stays,
- * since no later check can tell whether that step took effect.
+ * Replaces the *verdict* in the run's end, which says whether a retry is safe. An objection about a step whose undo was
+ * given up (waived, or passed to another run) stays, since no later check can tell whether that step took effect.
  */
 export function withVerdict(end: EndedState, { mayBeUndone, needsForce, retryObstacle }: RetryVerdict): EndedState {
   if (end.kind === 'done' || (end.needsForce === true && end.retryObstacle?.reason === 'given-up')) return end
