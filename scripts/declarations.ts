@@ -80,6 +80,8 @@ export function mentionedBy({ path, name, text }: Declaration, texts: ReadonlyMa
 
 /** Undefined for a name of the language or of another package. */
 function resolve(path: string, name: string, texts: ReadonlyMap<string, string>): Declaration | undefined {
+  // The services name the class `System` through an alias, since they must not import it.
+  if (path === 'src/core/system-type.ts' && name === 'System') return resolve('src/system/system.ts', name, texts)
   const text = texts.get(path) ?? ''
   const own = [...text.matchAll(statements)].filter(([, found]) => found === name)
   if (own.length > 0) return { path, name, text: own.map(([whole]) => whole).join('') }
