@@ -1,6 +1,8 @@
 /** What a waiting run awaits, and which messages lie unread meanwhile. */
 import { attempt } from '../../../base/thrown.ts'
 import type { Engine } from '../../../platform/engine.ts'
+import { detachedWork } from '../../../platform/processes.ts'
+import { workModuleOf } from '../../../platform/work-modules.ts'
 import { isAnswerName } from '../../replay/values/token-text.ts'
 import type { AwaitedMessage, RunSummary } from '../../run-types.ts'
 import { awaitsMessage } from '../state/run-transactions.ts'
@@ -45,7 +47,9 @@ export function isAwaitingMessage({ state }: Pick<RunRow, 'state'>): boolean {
  * name that a person knows, so it is left out.
  */
 export async function unreadFieldOf(engine: Engine, { key, row }: StoredRun): Promise<Pick<RunSummary, 'awaiting'>> {
-  const awaiting = isAwaitingMessage(row) ? awaitingOf(row) : undefined
+  // Only Cardumen sends messages to the run of a detached program, so a list of programs need not read their inboxes.
+  const isProgram = row.module === workModuleOf(detachedWork)
+  const awaiting = isAwaitingMessage(row) && !isProgram ? awaitingOf(row) : undefined
   if (awaiting === undefined) return {}
   const names = new Set<string>()
   for (const part of await engine.runs.parts(key, { prefix: unreadPrefix, partsMax: unreadLookedAtMax })) {
